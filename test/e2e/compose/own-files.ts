@@ -84,7 +84,10 @@ services:
 
   symlinkSync('data', join(project.directory, 'link'));
   t.match((await files('rm --yes link/base')).stderr, 'leads through a symlink');
-  t.match((await files('rm data')).stderr, 'this would remove 4 files in data: confirm with --yes');
+  t.match(
+    (await files('rm data')).stderr,
+    'this would remove 4 files in data, which no container should be using: confirm with --yes',
+  );
   t.equal((await files('rm --yes .')).code, 0);
   t.strictSame(
     [readdirSync(join(project.directory, 'data')), ownerOf('data'), readdirSync(join(project.directory, 'keep'))],

@@ -12,9 +12,9 @@ import {
   selectServices,
   withoutUnusedResources,
 } from '@flotilla/compose/project';
-import { stringify } from 'yaml';
-import { printableLines, textTable } from '../terminal/text-table.ts';
+import { jsonText, printableLines, textTable } from '../terminal/text-table.ts';
 import { type Invocation, loadInvokedProject } from './session/load.ts';
+import { yamlText } from '../terminal/yaml-text.ts';
 
 const listings = {
   services: (project: Project) => Object.keys(project.services),
@@ -76,7 +76,7 @@ export async function config(invocation: Invocation, flags: ConfigFlags): Promis
 }
 
 const serialize = (value: unknown, { format }: ConfigFlags): string =>
-  format === 'json' ? JSON.stringify(value, undefined, 2) : yamlText(value);
+  format === 'json' ? jsonText(value, 2) : yamlText(value);
 
 /** Formats the variables of an uninterpolated configuration, with Docker Compose's column and field names. */
 function formatVariables(form: unknown, flags: ConfigFlags): string {
@@ -95,21 +95,10 @@ function formatVariables(form: unknown, flags: ConfigFlags): string {
 }
 
 /**
- * Formats a value as YAML. Strings that a YAML 1.1 parser would read as another type, such as `0440` and `yes`, are
- * quoted.
- */
-export function yamlText(value: unknown): string {
-  return stringify(value, { compat: 'yaml-1.1', lineWidth: 0, aliasDuplicateObjects: false }).replace(/\n$/, '');
-}
-
-/**
  * Prints the text, or writes it to the `--output` file. A new file is readable only by its owner, because the text may
  * contain secrets.
  */
 export async function writeOutput(text: string, { output }: { output?: string }, { print }: Invocation): Promise<void> {
-  // Escape DEL and the C1 control characters, which the JSON and YAML serializers leave unescaped. A `\u` escape is
-  // valid here, because these characters appear only inside double-quoted strings.
-  const escaped = text.replace(/[\x7f-\x9f]/g, (character) => `\\u00${character.charCodeAt(0).toString(16)}`);
-  if (output === undefined) print(escaped);
-  else await writeFile(output, `${escaped}\n`, { mode: 0o600 });
+  if (output === undefined) print(text);
+  else await writeFile(output, `${text}\n`, { mode: 0o600 });
 }

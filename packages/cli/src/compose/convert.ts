@@ -5,8 +5,9 @@
 import { OperatingError } from '@flotilla/base';
 import { buildManifests } from '@flotilla/compose';
 import { resolveServiceImage, projectNamespace, selectServices, translate } from '@flotilla/compose/project';
-import { writeOutput, yamlText } from './config.ts';
+import { writeOutput } from './config.ts';
 import { type Invocation, loadInvokedProject } from './session/load.ts';
+import { yamlText } from '../terminal/yaml-text.ts';
 
 export async function convert(invocation: Invocation, flags: { readonly output?: string }): Promise<void> {
   const project = selectServices(await loadInvokedProject(invocation), invocation.services, { dependencies: true });

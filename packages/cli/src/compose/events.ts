@@ -2,7 +2,7 @@
 import { dockerOptionsOf } from '@flotilla/api';
 import { OperatingError, sleep, systemClock, unlessAborted } from '@flotilla/base';
 import { followState, readState } from '@flotilla/compose/project';
-import { blankControlCharacters } from '../terminal/text-table.ts';
+import { blankControlCharacters, jsonText } from '../terminal/text-table.ts';
 import { type Run, followRuns, listRuns } from './container/runs.ts';
 import { down } from './down.ts';
 import { parseTimeFlag } from './logs.ts';
@@ -39,7 +39,7 @@ function formatEvent({ service, replicaName: name, pod, exitCode }: Run, { json 
     name,
     ...(action === 'die' && { exitCode: String(exitCode) }),
   };
-  if (json) return JSON.stringify({ action, attributes, id, service, time, type: 'container' });
+  if (json) return jsonText({ action, attributes, id, service, time, type: 'container' });
   const details = Object.entries(attributes).map((pair) => pair.join('='));
   return blankControlCharacters(`${time} container ${action} ${id} (${details.join(', ')})`);
 }

@@ -1,7 +1,7 @@
 /** Implements `flotilla compose ls`, which lists the compose projects in the cluster. */
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { listProjects } from '@flotilla/compose/project';
-import { textTable } from '../terminal/text-table.ts';
+import { jsonText, textTable } from '../terminal/text-table.ts';
 import { type ClusterRequest, withProjectCluster } from './session/project-cluster.ts';
 import { listReplicas } from './ps.ts';
 
@@ -27,7 +27,7 @@ export async function ls(request: ClusterRequest, flags: LsFlags, print: (line: 
       ? { Name: name, Status: counts.join(', '), ConfigFiles: files.join() || 'N/A' }
       : [];
   });
-  if (flags.format === 'json' && !flags.quiet) return print(JSON.stringify(rows));
+  if (flags.format === 'json' && !flags.quiet) return print(jsonText(rows));
   const table = flags.quiet
     ? rows.map(({ Name }) => [Name])
     : [['NAME', 'STATUS', 'CONFIG FILES'], ...rows.map(Object.values<string>)];

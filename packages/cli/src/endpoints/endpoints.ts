@@ -13,6 +13,7 @@ import {
   checkStateFormat,
 } from '@flotilla/cluster';
 import { type ClusterChoice, chooseMachine, chooseRunning } from '../cluster-choice/choose-cluster.ts';
+import { jsonText } from '../terminal/text-table.ts';
 
 export interface EndpointsFlags extends ClusterChoice {
   readonly output: 'env' | 'json';
@@ -56,9 +57,7 @@ export function endpointsText(flags: EndpointsFlags): string {
   const machine = chooseMachine(flags);
   const running = machine ? readRunningServer(machine) : chooseRunning(flags);
   const endpoints = describeEndpoints(running, machine ?? stateDirectoryAt(dirname(running.kubeconfig)));
-  return flags.output === 'json'
-    ? `${JSON.stringify(endpoints, undefined, 2)}\n`
-    : shellExports(toVariables(endpoints));
+  return flags.output === 'json' ? `${jsonText(endpoints, 2)}\n` : shellExports(toVariables(endpoints));
 }
 
 /** Returns the variables that `flotilla endpoints` prints for a local cluster. Those that it unsets are undefined. */

@@ -2,10 +2,9 @@
  * Implements `flotilla files rm` and `flotilla files chown`, which act on files that containers created under the
  * user's subordinate user IDs.
  */
-import { OperatingError } from '@flotilla/base';
 import { type SubordinateFiles, selectSubordinateFiles, visitSubordinateFiles } from '@flotilla/local-cluster';
 import { pathWord } from '../cluster-choice/hints.ts';
-import { askYesOrNo } from '../terminal/ask.ts';
+import { confirmLoss } from '../terminal/ask.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 
 export interface FilesFlags {
@@ -49,7 +48,6 @@ async function confirm(action: Action, files: SubordinateFiles, signal: AbortSig
   const { matching } = await visitSubordinateFiles('count', files, signal);
   if (matching === 0) return false;
   const what = `${action === 'remove' ? 'remove' : 'make you the owner of'} ${countFiles(matching)} in ${pathWord(files.path)}`;
-  if (!process.stdin.isTTY) throw new OperatingError('NOT_CONFIRMED', `this would ${what}: confirm with --yes`);
-  if (await askYesOrNo(`This will ${what}. No container should be using them. Continue?`)) return true;
-  throw new OperatingError('NOT_CONFIRMED', `nothing in ${pathWord(files.path)} was changed`);
+  await confirmLoss({ action: `${what}, which no container should be using`, yes: false });
+  return true;
 }

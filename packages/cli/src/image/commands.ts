@@ -69,7 +69,8 @@ export function addImageCommands(program: Command, { screen, env, signal, waits 
   withDirectory(group.command('prune'))
     .description('empty the build cache, and remove untagged images and the layers that no image needs')
     .option('-a, --all', 'also remove the tagged images that no container uses')
-    .action(async (flags: ImageFlags & { all?: boolean }) => {
+    .option('-y, --yes', 'do not ask before removing tagged images that were built or loaded')
+    .action(async (flags: ImageFlags & { all?: boolean; yes?: boolean }) => {
       const { pruneImages } = await import('./image-build.ts');
       say(`emptied the build cache, and freed ${await pruneImages(flags, context)} of layers`);
     });

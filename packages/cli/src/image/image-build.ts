@@ -9,6 +9,7 @@ import { adminKubeconfig } from '@flotilla/cluster';
 import { OperatingError, errorMessageOf, systemClock } from '@flotilla/base';
 import { type BuildRequest, type BuiltImage, build, pruneBuildCache } from '@flotilla/oci/build';
 import { runningClusters } from '../cluster-choice/choose-cluster.ts';
+import { confirmLoss } from '../terminal/ask.ts';
 import {
   type ImageContext,
   type ImageFlags,
@@ -110,11 +111,24 @@ export function buildImage(flags: ImageFlags, request: BuildRequest, context: Im
 /**
  * Empties the build cache and removes unused untagged images, or with `all` every unused image. Returns the size of the
  * freed layers, formatted in megabytes.
+ * @throws OperatingError `NOT_CONFIRMED` unless the user confirms the removal of built or loaded images that have a tag
  */
-export function pruneImages(flags: ImageFlags & { readonly all?: boolean }, { report }: ImageContext): Promise<string> {
+export function pruneImages(
+  flags: ImageFlags & { readonly all?: boolean; readonly yes?: boolean },
+  { report }: ImageContext,
+): Promise<string> {
   return withImages(flags, async ({ store, list }) => {
+    const listUnused = () =>
+      list().filter(({ pinned, repo_tags: tags }) => !pinned && (flags.all === true || tags.length === 0));
+    const chosen = listUnused();
+    const onlyCopies = chosen.flatMap(({ isLocal, repo_tags: tags }) => (isLocal === true ? tags : []));
+    if (onlyCopies.length > 0) {
+      const action = `remove these built or loaded images from every cluster on this machine (${onlyCopies.join(', ')})`;
+      await confirmLoss({ action, yes: flags.yes });
+    }
     const before = store.usedBytes();
-    const unused = list().filter(({ pinned, repo_tags: tags }) => !pinned && (flags.all === true || tags.length === 0));
+    // Images may have been built or started while the question was open.
+    const unused = listUnused().filter(({ id }) => chosen.some((one) => one.id === id));
     for (const name of unused.flatMap((image) => [...image.repo_tags, ...image.repo_digests])) {
       store.forget(name);
       report(`removed ${name}`);

@@ -36,11 +36,11 @@ export function addLocalCommands(program: Command, context: ProgramContext): voi
     .action(async (flags: KubeconfigFlags) => (await import('./kubeconfig.ts')).runKubeconfig(flags, context));
   withPodTimeout(withNameArgument(program.command('destroy')))
     .description('stop a local cluster, and delete its objects and volumes')
-    .option('-y, --yes', 'do not ask for confirmation')
-    .action(async (_name: unknown, flags: ClusterChoice & TimeoutFlag & { yes?: boolean }) => {
+    .option('-y, --yes', "do not ask for confirmation; a parent directory's cluster must also be named")
+    .action(async (_name: unknown, flags: ClusterChoice & TimeoutFlag & { yes?: boolean }, command: Command) => {
       const { runDestroy } = await import('./destroy.ts');
       const cluster = await runDestroy(
-        { ...flags, name: namedCluster(flags) },
+        { ...flags, name: namedCluster(flags), isPlaceNamed: command.getOptionValueSource('stateDir') === 'cli' },
         () => createPodWait(flags, context),
         context,
       );

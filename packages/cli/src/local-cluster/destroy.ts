@@ -12,12 +12,12 @@ import {
   removeRegistrations,
 } from '@flotilla/local-cluster';
 import { destroyState } from '@flotilla/local-cluster/destroy';
-import { askYesOrNo } from '../terminal/ask.ts';
+import { confirmLoss } from '../terminal/ask.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 import { textTable } from '../terminal/text-table.ts';
 import { ownCommand, pathWord, stateFlag } from '../cluster-choice/hints.ts';
 import { refuseConflict } from '../cluster-choice/project-conflicts.ts';
-import { clusterName, describePlace, localClusters, projectPath } from '../cluster-choice/project.ts';
+import { clusterName, describePlace, localClusters, projectPath, shellDirectory } from '../cluster-choice/project.ts';
 import { chooseMachine, otherProjectsHint } from '../cluster-choice/choose-cluster.ts';
 import { runDown } from './down.ts';
 
@@ -25,6 +25,8 @@ export interface DestroyOptions {
   /** The name of the cluster to destroy. Default: the only cluster in `stateDir`. */
   readonly name: string | undefined;
   readonly stateDir: string;
+  /** True if the user has given `--state-dir`, which names the cluster's place. */
+  readonly isPlaceNamed: boolean;
   readonly yes?: boolean;
 }
 
@@ -40,7 +42,7 @@ export async function runDestroy(
   createPodWait: () => PodWait,
   context: Pick<ProgramContext, 'screen' | 'signal' | 'waits'>,
 ): Promise<string> {
-  const { stateDir, yes = false } = options;
+  const { stateDir, yes } = options;
   const state = chooseState(options);
   const cluster = clusterName(state);
   refuseIfNotAdopted(state, stateDir);
@@ -51,8 +53,9 @@ export async function runDestroy(
     }
     context.screen.write(`${describeProjects(state)}\n`);
   }
-  if (!yes)
-    await confirm(`cluster ${cluster}, with all its objects and volumes (${pathWord(realpathSync(state.root))})`);
+  const owner = projectPath(stateDir) === undefined ? '' : ` of ${describePlace(stateDir)}`;
+  const action = `remove cluster ${cluster}${owner}, with all its objects and volumes (${pathWord(realpathSync(state.root))})`;
+  await confirmLoss({ action, yes, doubt: describeDoubt(options, cluster) });
   const lock = await lockCluster(state, 'destroy', { ...context, clock: systemClock });
   try {
     // A concurrent `destroy` may have removed the cluster while this command waited for the lock.
@@ -118,7 +121,9 @@ function chooseState({ name, stateDir }: DestroyOptions): StateDirectory {
   );
 }
 
-async function confirm(what: string): Promise<void> {
-  if (!process.stdin.isTTY) throw new OperatingError('NOT_CONFIRMED', `this would remove ${what}: confirm with --yes`);
-  if (!(await askYesOrNo(`Remove ${what}?`))) throw new OperatingError('NOT_CONFIRMED', 'nothing was removed');
+/** Returns a doubt if the cluster was found only by searching the parent directories. */
+function describeDoubt({ name, stateDir, isPlaceNamed }: DestroyOptions, cluster: string): string | undefined {
+  const project = projectPath(stateDir);
+  if (name !== undefined || isPlaceNamed || project === undefined || project === shellDirectory) return undefined;
+  return `it belongs to a parent directory, so name it: ${ownCommand} destroy ${shellWord(cluster)} --yes`;
 }

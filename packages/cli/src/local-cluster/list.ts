@@ -6,7 +6,7 @@ import { type StateDirectory, projectMarker, readRunning } from '@flotilla/clust
 import { kubeconfigContextName, listedClusters, projectOfCluster, clusterUserService } from '@flotilla/local-cluster';
 import { ownCommand, stateFlag } from '../cluster-choice/hints.ts';
 import { localClusters } from '../cluster-choice/project.ts';
-import { textTable } from '../terminal/text-table.ts';
+import { jsonText, textTable } from '../terminal/text-table.ts';
 
 export interface ListFlags {
   readonly stateDir: string;
@@ -23,7 +23,7 @@ export function listText({ stateDir, output }: ListFlags): string {
     .toSorted(
       (a, b) => (a.project ?? a.stateDir).localeCompare(b.project ?? b.stateDir) || a.name.localeCompare(b.name),
     );
-  if (output === 'json') return JSON.stringify(clusters, undefined, 2);
+  if (output === 'json') return jsonText(clusters, 2);
   if (clusters.length === 0) return `No clusters. \`${ownCommand} up\` creates one.`;
   const table = textTable([
     ['NAME', 'STATUS', 'NODES', 'SERVICE', 'CONTEXT', 'PROJECT', 'STATE-DIR'],

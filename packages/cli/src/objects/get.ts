@@ -8,9 +8,9 @@ import {
   bodyOrThrow,
   stringOrEmpty,
 } from '@flotilla/cluster/kube';
-import { stringify } from 'yaml';
-import { textTable } from '../terminal/text-table.ts';
+import { blankControlCharacters, jsonText, textTable } from '../terminal/text-table.ts';
 import { type Scope, type Target, readMetadataFields, targetPath, qualifiedKind, resolveTargets } from './targets.ts';
+import { yamlText } from '../terminal/yaml-text.ts';
 
 const tableAccept = 'application/json;as=Table;v=v1;g=meta.k8s.io,application/json';
 
@@ -60,13 +60,13 @@ function objectsText(found: readonly Found[], targets: readonly Target[], { outp
   if (output === 'name')
     return found
       .flatMap((one) => objectsOf(one).map((object) => `${qualifiedKind(one.resource)}/${nameOf(object)}`))
+      .map(blankControlCharacters)
       .join('\n');
   const items = found.flatMap(objectsOf);
   const isSingle = targets.length === 1 && targets[0]?.name !== undefined;
   const value = isSingle ? items[0] : { apiVersion: 'v1', kind: 'List', items };
-  if (output === 'json') return JSON.stringify(value, undefined, 4);
-  // Quote strings for YAML 1.1, because kubectl parses that version, in which an unquoted `yes` or `on` is a boolean.
-  return stringify(value, { compat: 'yaml-1.1', lineWidth: 0 }).replace(/\n$/, '');
+  if (output === 'json') return jsonText(value, 4);
+  return yamlText(value);
 }
 
 function objectsOf({ resource, name, body }: Found): readonly Fields[] {

@@ -35,6 +35,7 @@ import { readManifests } from '@flotilla/cluster/manifests';
 import { mostFurtherPods, simulationPicture, simulationTables } from './simulation-view.ts';
 import { withClient } from '../cluster-choice/with-client.ts';
 import { workloadPods } from './workload-pods.ts';
+import { jsonText } from '../terminal/text-table.ts';
 
 export interface SimulateOptions {
   readonly source: { readonly kubeconfig: string } | { readonly file: string };
@@ -68,7 +69,7 @@ export async function simulationText(options: SimulateOptions): Promise<string> 
     most: mostFurtherPods,
     signal,
   });
-  if (output === 'json') return JSON.stringify(simulation, undefined, 2);
+  if (output === 'json') return jsonText(simulation, 2);
   return (output === 'picture' ? simulationPicture : simulationTables)(simulation) || `${filename} would make no pods.`;
 }
 

@@ -1,6 +1,6 @@
 /** Implements Docker's `--format` for commands that list things: `table`, `json`, or a template that names fields. */
 import { OperatingError } from '@flotilla/base';
-import { printableLines, textTable } from './text-table.ts';
+import { jsonText, printableLines, textTable } from './text-table.ts';
 
 type Row = Readonly<Record<string, unknown>>;
 
@@ -12,7 +12,7 @@ const action = /\{\{\s*(json\s+)?\.(\w*)\s*\}\}/g;
  * @throws OperatingError `INVALID_OPTIONS` for an unknown field, or for other syntax of Go's templates
  */
 export function formatRows(rows: readonly Row[], format: string, columns: readonly string[]): readonly string[] {
-  if (format === 'json') return rows.map((row) => JSON.stringify(row));
+  if (format === 'json') return rows.map((row) => jsonText(row));
   const given = format === 'table' ? columns.map((one) => `{{.${one}}}`).join('\t') : format.replace(/^table +/, '');
   const template = given.replaceAll('\\t', '\t').replaceAll('\\n', '\n');
   if (!template.includes('{{') || template.replace(action, '').includes('{{')) {
@@ -30,6 +30,6 @@ function fillTemplate(template: string, row: Row): string {
     if (field !== '' && !Object.hasOwn(row, field))
       throw new OperatingError('INVALID_OPTIONS', `--format: ${field} is not one of ${Object.keys(row).join(', ')}`);
     const value = field === '' ? row : row[field];
-    return typeof value === 'string' && !json ? value : JSON.stringify(value);
+    return typeof value === 'string' && !json ? value : jsonText(value);
   });
 }

@@ -32,3 +32,16 @@ export function blankControlCharacters(text: string): string {
 export function printableLines(text: string): string {
   return stripVTControlCharacters(text).replace(/(?![\n\t])\p{Cc}/gu, ' ');
 }
+
+/** Escapes the control characters and line separators that JSON and YAML serializers leave in double-quoted strings. */
+export function escapeControlCharacters(serialized: string): string {
+  return serialized.replace(
+    /[\x7f-\x9f\u2028\u2029]/g,
+    (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+}
+
+/** Formats a value as JSON that is safe to print, so that `printableLines` leaves it unchanged. */
+export function jsonText(value: unknown, indent?: number): string {
+  return escapeControlCharacters(JSON.stringify(value, undefined, indent));
+}

@@ -22,7 +22,7 @@ import {
 } from '@flotilla/volumes';
 import { connectionTo } from '@flotilla/cluster/kube';
 import type { KubeconfigOptions } from '@flotilla/api-client';
-import { blankControlCharacters, textTable } from '../terminal/text-table.ts';
+import { blankControlCharacters, jsonText, textTable } from '../terminal/text-table.ts';
 import { timeText } from '../terminal/units.ts';
 import { type KubeconfigChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import { withClient } from '../cluster-choice/with-client.ts';
@@ -89,7 +89,7 @@ export function formatClaims(
   claims: readonly ClaimInfo[],
   { namespace, output, detached = [], hiddenCount = 0 }: ListFormat,
 ): string {
-  if (output === 'json') return JSON.stringify([...claims.map(claimJson), ...detached.map(detachedJson)], undefined, 2);
+  if (output === 'json') return jsonText([...claims.map(claimJson), ...detached.map(detachedJson)], 2);
   return [
     claimTable(claims, namespace),
     ...(detached.length === 0 ? [] : [detachedTable(detached)]),

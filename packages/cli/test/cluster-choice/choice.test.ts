@@ -2,7 +2,7 @@
  * Tests how a command selects its cluster, and the commands that need only a cluster's state files: `list`,
  * `kubeconfig`, `endpoints`, `down` and `destroy`.
  */
-import { failure, flotilla, output, rows } from '../support/flotilla.ts';
+import { failure, flotilla, output, rows, withStreams } from '../support/flotilla.ts';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -328,11 +328,11 @@ void t.test('flotilla down fails after ten seconds if the supervisor does not ex
 void t.test('flotilla destroy removes only the cluster that the user has named and confirmed', async (t) => {
   t.equal(await failure('destroy -y'), `there is no local cluster in the project ${project}`);
   const [a, b] = [markUp(addCluster('a'), { pid: startProcess(t).pid }), addCluster('b')];
-  const what = `cluster a, with all its objects and volumes (${a.root})`;
+  const what = `cluster a of the project ${project}, with all its objects and volumes (${a.root})`;
   t.equal(await failure('destroy -y'), 'there are several clusters (a, b): name the one to destroy');
   t.equal(await failure('destroy c -y'), `there is no cluster c in the project ${project}, only a, b`);
   t.equal(await failure('destroy a'), `this would remove ${what}: confirm with --yes`);
-  t.equal(await failure('destroy a', { typed: 'n\n' }), `Remove ${what}?\n[y/N] flotilla: nothing was removed`);
+  t.equal(await failure('destroy a', { typed: 'n\n' }), `Remove ${what}?\n[y/N] flotilla: nothing was changed`);
   t.match(
     await failure(`destroy -y --state-dir ${addMachine('server').root}`),
     /server; `flotilla leave` takes this machine out of its cluster$/,
@@ -351,6 +351,21 @@ void t.test('flotilla destroy removes only the cluster that the user has named a
     stderr: /^Warning: a kubeconfig or a service may still name this cluster: ./,
   });
   t.equal(existsSync(dirname(b.root)), false, "the project's record goes with its last cluster");
+});
+
+void t.test("flotilla destroy --yes does not destroy a parent directory's cluster unless it is named", async (t) => {
+  const { root } = addCluster('a', recordProject(home));
+  const { runDestroy } = await import('../../dist/local-cluster/destroy.js');
+  const options = { stateDir: `${home}/.flotilla`, name: undefined, isPlaceNamed: false, yes: true };
+  const refused = withStreams({ stderr: '' }, {}, () =>
+    runDestroy(options, undefined as never, undefined as never).then(),
+  );
+  await t.rejects(refused, {
+    code: 'NOT_CONFIRMED',
+    message: /parent directory, so name it: flotilla destroy a --yes$/,
+  });
+  t.ok(existsSync(root));
+  t.equal(await output(`destroy -y --state-dir ${options.stateDir}`), 'cluster a is destroyed\n');
 });
 
 void t.test(

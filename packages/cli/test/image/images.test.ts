@@ -57,8 +57,9 @@ void t.test('image prune removes untagged images, and with --all also unused tag
     /^removed \S*sha256:\w+\nemptied the build cache, and freed 0\.0 MB of layers\n$/,
   );
   t.strictSame(await listed(), ['app:latest']);
+  t.match(await failure(image('prune --all')), /built or loaded images .*app:latest\): confirm with --yes$/);
   t.match(
-    await output(image('prune --all')),
+    await output(image('prune --all --yes')),
     new RegExp(`^removed ${library}/app:latest\n(.*\n)?emptied the build cache, and freed 1\\.5 MB of layers\n$`),
   );
   t.strictSame(await listed(), []);

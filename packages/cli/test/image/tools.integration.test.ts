@@ -44,7 +44,7 @@ t.test(
     t.notMatch(await run('ls'), /app/);
     await run('load', archive);
     t.notMatch(await run('prune'), /removed/);
-    t.match(await run('prune', '--all'), 'removed docker.io/library/app:1');
+    t.match(await run('prune', '--all', '--yes'), 'removed docker.io/library/app:1');
   },
 );
 

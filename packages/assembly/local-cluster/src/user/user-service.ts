@@ -158,9 +158,9 @@ function launchAgent(label: string): UserService {
 }
 
 function propertyList(label: string, { state, argv, directory, env }: ServiceSpec): string {
-  const string = (text: string): string =>
-    `<string>${text.replace(/[&<>]/g, (sign) => `&#${sign.charCodeAt(0)};`)}</string>`;
-  const variables = Object.entries(env).map(([key, value]) => `<key>${key}</key>${string(value)}`);
+  const escape = (text: string): string => text.replace(/[&<>\r]/g, (sign) => `&#${sign.charCodeAt(0)};`);
+  const string = (text: string): string => `<string>${escape(text)}</string>`;
+  const variables = Object.entries(env).map(([key, value]) => `<key>${escape(key)}</key>${string(value)}`);
   return `<?xml version="1.0" encoding="UTF-8"?>
 <!-- ${origin(state)} by flotilla up -->
 <plist version="1.0">

@@ -11,6 +11,7 @@ import type { RegistryImages } from './registry.ts';
 import { formatRows } from '../../terminal/row-format.ts';
 import { chosenServices, servicesInCluster } from '../session/selection.ts';
 import type { Session } from '../session/session.ts';
+import { jsonText } from '../../terminal/text-table.ts';
 
 export interface ImagesFlags {
   readonly quiet?: boolean;
@@ -29,7 +30,7 @@ export async function listImages(session: Session, flags: ImagesFlags, images: R
     }
   }
   if (flags.quiet) new Set(rows.flatMap(({ ID }) => ID.replace(/.*:/, '') || [])).forEach((id) => session.print(id));
-  else if (flags.format === 'json') session.print(JSON.stringify(rows));
+  else if (flags.format === 'json') session.print(jsonText(rows));
   else formatRows(rows, 'table', ['ContainerName', 'Repository', 'Tag', 'ID']).forEach(session.print);
 }
 

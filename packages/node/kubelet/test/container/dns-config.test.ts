@@ -62,3 +62,8 @@ t.test("buildDnsConfig drops the root domain and trailing dots from the node's s
     t.strictSame([searchesOf({}).slice(3), searchesOf({ dnsPolicy: 'Default' })], [domains, domains], line);
   }
 });
+
+t.test('a DNS option cannot add a line to resolv.conf', async (t) => {
+  const dnsConfig = { options: [{ name: 'ndots', value: '1\nnameserver 192.0.2.9' }] };
+  t.equal(resolverOf({ dnsPolicy: 'None', dnsConfig }), 'options ndots:1 nameserver 192.0.2.9\n');
+});

@@ -4,6 +4,7 @@
  */
 import { constants } from 'node:os';
 import { type StringMap, type Ulimit, kernelMaxPids } from '@flotilla/api';
+import { shellQuote } from '@flotilla/base';
 import type { Task } from '../../stack-service/stack-service.ts';
 import { type Subject, toWholeSeconds, unlessEmpty } from './subject.ts';
 
@@ -85,8 +86,6 @@ function stopSignalOf({ service: { stop_signal: given }, refuse }: Subject): str
   return number >= 1 && number <= lastSignal ? String(number) : refuse('stop_signal', `"${given}" is not a signal`);
 }
 
-const quote = (word: string): string => `'${word.replaceAll("'", String.raw`'\''`)}'`;
-
 /**
  * Returns a single command that runs the service's `post_start` or `pre_stop` hooks. A Kubernetes container has only
  * one hook of each kind, so multiple hooks, or a hook with a working directory or environment, are wrapped in
@@ -108,7 +107,7 @@ function hookCommand(key: 'post_start' | 'pre_stop', { service, refuse }: Subjec
       ...variables.map((variable) => ['export', variable]),
       command ?? [],
     ];
-    return `(${steps.map((words) => words.map(quote).join(' ')).join(' && ')})`;
+    return `(${steps.map((words) => words.map(shellQuote).join(' ')).join(' && ')})`;
   });
   return ['/bin/sh', '-c', lines.join(' && ')];
 }

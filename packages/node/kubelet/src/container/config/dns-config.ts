@@ -29,8 +29,9 @@ export function buildDnsConfig(pod: Pod, { clusterDns, clusterDomain, node }: No
             options: clusterOptions,
           }
         : node();
+  // The API accepts any text as an option, and a line break would start another setting in resolv.conf.
   const own = (dnsConfig.options ?? []).map(({ name = '', value }) =>
-    value === undefined ? name : `${name}:${value}`,
+    (value === undefined ? name : `${name}:${value}`).replace(/\p{Cc}/gu, ' '),
   );
   const named = new Set(own.map(nameOf));
   return {
