@@ -315,7 +315,7 @@ t.test('grpc: the API server rejects the fenced writes of a leader that was depo
   await b.running;
 });
 
-t.test('rest: leader election uses a plain Lease object, and gives the leader no fencing token', async (t) => {
+t.test('rest: leader election uses a plain Lease object', async (t) => {
   const client = server.client('rest');
   const stop = new AbortController();
   const elector = createLeaderElector({
@@ -324,7 +324,6 @@ t.test('rest: leader election uses a plain Lease object, and gives the leader no
     identity: 'a',
     ttlSeconds: 120,
     async onStartedLeading(term) {
-      t.equal(term.fence, undefined);
       const lease = await client.resource(leases).get({ namespace: 'kube-system', name: 'kube-plain' });
       t.equal(lease.spec?.holderIdentity, 'a');
       t.ok(term.electedRevision <= Number(lease.metadata.resourceVersion));
@@ -335,6 +334,37 @@ t.test('rest: leader election uses a plain Lease object, and gives the leader no
   const lease = await client.resource(leases).get({ namespace: 'kube-system', name: 'kube-plain' });
   t.equal(lease.spec?.holderIdentity, '');
 });
+
+for (const transport of ['rest', 'grpc'] as const)
+  t.test(`${transport}: a leader that holds only a Lease writes until the Lease shows another term`, async (t) => {
+    const { transport: full, ...others } = server.client(transport);
+    const { elections: _, ...withoutElections } = full;
+    const client = { ...others, transport: withoutElections };
+    const at = { namespace: 'kube-system', name: `only-lease-${transport}` };
+    const change = (spec: object) =>
+      client.resource(leases).patch(at, { type: 'application/merge-patch+json', body: { spec } });
+    const stop = new AbortController();
+    await createLeaderElector({
+      client,
+      name: at.name,
+      identity: 'a',
+      ttlSeconds: 120,
+      async onStartedLeading(term) {
+        const write = (name: string) =>
+          term.client
+            .resource(leases)
+            .create({ apiVersion: 'coordination.k8s.io/v1', kind: 'Lease', metadata: { ...at, name: at.name + name } });
+        await write('-first');
+        await change({ leaseDurationSeconds: 121 });
+        await write('-renewed');
+        await change({ holderIdentity: 'b', leaseTransitions: 1 });
+        t.match(await failure(write('-deposed')), { reason: 'LeaderFenced' });
+        await change({ holderIdentity: 'a', leaseTransitions: 2 });
+        t.match(await failure(write('-earlier-term')), { reason: 'LeaderFenced' });
+        stop.abort();
+      },
+    }).run(stop.signal);
+  });
 
 t.test(
   "a new leader's informers have caught up to the store revision at which it was elected, without opening a new watch",

@@ -162,7 +162,6 @@ t.test(
     const b = startCandidate(clock, { client: plain(), identity: 'b' });
     await clock.advance(30_000);
     t.same([a.elector.isLeader, b.elector.isLeader], [true, false]);
-    t.equal(a.terms[0]?.fence, undefined);
 
     const blockA = { identity: 'a' };
     server.intercept = ({ verb, body }) => {

@@ -308,7 +308,7 @@ t.test(
     for (const leaseNamespace of ['team', 'kube-system'])
       await start({ client, leaseNamespace, reconcile: async () => void led.push(leaseNamespace) });
     t.same(led, ['team']);
-    t.match(warnings, [{ message: /not allowed to use the fenced election/ }]);
+    t.notMatch(JSON.stringify(warnings), 'fencing');
   },
 );
 

@@ -10,6 +10,7 @@ import { withBatchedWrites } from '../transport/batched-writes.ts';
 import { grpcTransport } from '../transport/grpc-transport.ts';
 import { asItIs, asObject, asStatus } from '../transport/json.ts';
 import { type CallObserver, observedTransport } from '../transport/observed-transport.ts';
+import { leaseOfFence, withOptionalFence } from '../transport/lease-fence.ts';
 import { isRenewableFence, withFenceRenewal } from '../transport/renewable-fence.ts';
 import { retryingTransport } from '../transport/retrying-transport.ts';
 import { replaceableTransport } from '../transport/replaceable-transport.ts';
@@ -274,8 +275,7 @@ export function clientOver(transport: Transport, writing: Writing): ApiClient {
     transport,
     fence: writing.fence,
     resource: (type) => resourceClient(transport, type, writing),
-    withFence: (fence) =>
-      clientOver(isRenewableFence(fence) ? withFenceRenewal(transport) : transport, { ...writing, fence }),
+    withFence: (fence) => clientOver(transportFor(fence, transport), { ...writing, fence }),
     withBatchedWrites: () => clientOver(withBatchedWrites(transport), writing),
     close: () => transport.close(),
   };
@@ -366,4 +366,9 @@ function resourceClient<T extends KubeObject>(
         asObject(await transport.update(at(name, subresource), body, write(options))),
     }),
   };
+}
+
+function transportFor(fence: Fence, transport: Transport): Transport {
+  if (isRenewableFence(fence)) return withFenceRenewal(transport);
+  return leaseOfFence(fence) ? withOptionalFence(transport) : transport;
 }

@@ -35,7 +35,7 @@ export async function connectController({ lease, metrics, logger, signal }: Conn
   const [first] = await Promise.allSettled([open('auto')]);
   if (first.status === 'fulfilled') return first.value;
 
-  // A gateway in front of the API server may not pass gRPC. But only gRPC has the fenced election, so it is given up
+  // A gateway in front of the API server may not pass gRPC. But only gRPC has the election service, so it is given up
   // only if it fails both before and after a REST call that succeeds.
   const rest = await open('rest');
   try {

@@ -1,6 +1,6 @@
 /**
  * The interface between the leader elector and an election method. There are two methods: `fenced-election.ts` uses the
- * `flotilla.v1` service, and `plain-election.ts` uses Lease objects on servers that lack that service.
+ * `flotilla.v1` service, and `plain-election.ts` uses only a Lease object.
  */
 import { type Clock, type Logger, type Randomness, errorCodeOf, sleep, untilSharedMoment } from '@flotilla/base';
 import type { ApiClient } from '../client/client.ts';
@@ -69,8 +69,8 @@ export interface ElectionOptions {
 
 /** The leadership that a candidate has won. It is renewed in the background until it is lost or released. */
 export interface Leadership {
-  /** The fencing token for this leader's writes. If it is undefined, nothing prevents a deposed leader from writing. */
-  readonly fence: Fence | undefined;
+  /** The fencing token for this leader's writes. */
+  readonly fence: Fence;
   /** A store revision at which this candidate was the leader. All writes of earlier leaders precede it. */
   readonly electedRevision: number;
   /**

@@ -33,7 +33,7 @@ import type { Fence } from '../transport/transport.ts';
 
 export interface LeaderTerm {
   /**
-   * The fencing token of this term, or undefined if the server does not support fencing. The token's fields change if
+   * The fencing token of this term, which API servers other than Flotilla's ignore. The token's fields change if
    * the leader's lease expires and the leader then wins again and continues the same term.
    */
   readonly fence: Fence | undefined;
@@ -51,7 +51,7 @@ export interface LeaderElectorOptions {
   readonly name: string;
   /**
    * The namespace of the Lease object. Default: `kube-system`. With any other namespace, the fenced election is named
-   * `NAMESPACE_NAME`, and a candidate without permission for it logs a warning and uses only the Lease.
+   * `NAMESPACE_NAME`, and a candidate without permission for it uses only the Lease, which fences its writes too.
    */
   readonly leaseNamespace?: string | undefined;
   /** The candidate's name, unique to each process. */
@@ -123,7 +123,7 @@ export function createLeaderElector(options: LeaderElectorOptions): LeaderElecto
     const stop = (): void => over.abort();
     if (signal.aborted) stop();
     signal.addEventListener('abort', stop, { once: true });
-    const term = { fence, electedRevision, client: fence ? client.withFence(fence) : client, signal: over.signal };
+    const term = { fence, electedRevision, client: client.withFence(fence), signal: over.signal };
 
     const work = endingOf(options.onStartedLeading(term));
     const ending = await Promise.race([lost.then((reason): Ending => ({ reason })), work]);

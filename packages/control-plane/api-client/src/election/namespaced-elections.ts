@@ -7,13 +7,13 @@ import { apiUnimplemented, isForbidden } from '../transport/errors.ts';
  * Names each election `NAMESPACE_NAME`, so that namespaces don't compete with each other.
  *
  * No Role can grant the service. A candidate that may not use it gets `API_UNIMPLEMENTED`, and so falls back to the
- * plain Lease. A candidate that has once led with a fence never falls back.
+ * plain Lease. A candidate that has once led through the service never falls back.
  */
 export function namespacedElections(elections: ElectionService, namespace: string, logger: Logger): ElectionService {
   let hasWon = false;
   const translate = (cause: unknown): never => {
     if (hasWon || !isForbidden(cause)) throw cause;
-    logger.warn('not allowed to use the fenced election, which needs a ClusterRole', { reason: cause.message });
+    logger.debug('not allowed to use the election service; using only the Lease', { reason: cause.message });
     throw new OperatingError(apiUnimplemented, cause.message, { cause });
   };
   return {

@@ -1,10 +1,13 @@
 /**
- * Leader election that uses only the Lease object, for API servers without the `flotilla.v1` service. There is no
- * fencing, so a leader that was paused may still write briefly after another leader has taken over. As in client-go, a
- * leader steps down if it could not renew the Lease for two thirds of the Lease's duration.
+ * Leader election that uses only the Lease object, for a candidate that can't use the `flotilla.v1` service. Flotilla's
+ * API server fences the leader's writes with that Lease. On other servers, a leader that was paused may still write
+ * briefly after another leader has taken over. As in client-go, a leader steps down if it could not renew the Lease for
+ * two thirds of the Lease's duration.
  */
+import { type Lease, leases } from '@flotilla/api';
 import { errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
 import { parseResourceVersion } from '../client/keys.ts';
+import { leaseFenceOf } from '../transport/lease-fence.ts';
 import {
   type Election,
   type ElectionOptions,
@@ -13,14 +16,23 @@ import {
   leaseSecondsFor,
   untilReplicated,
 } from './election.ts';
-import { type Acquisition, type LeaseLock, createLeaseLock } from './lease-object.ts';
+import { type LeaseLock, createLeaseLock } from './lease-object.ts';
 import { awaitBestEffort, revokeTimeoutMs } from './lease-session.ts';
 
 export function plainElection(options: ElectionOptions): Election {
   const { client, name, ttlSeconds, clock, randomness, logger } = options;
   const retryMs = (ttlSeconds * 1000) / 5;
 
-  const leadershipOf = ({ lease }: Acquisition, lock: LeaseLock, durationSeconds: number): Leadership => {
+  /** Warns if the server accepts a dry run with the fence of a term that never existed. */
+  const warnIfUnfenced = async (lease: Lease, signal: AbortSignal): Promise<void> => {
+    const fence = leaseFenceOf({ ...lease, metadata: { ...lease.metadata, uid: 'none', resourceVersion: '1' } });
+    const trial = client.withFence(fence).resource(leases);
+    const [{ status }] = await Promise.allSettled([trial.update(lease, { dryRun: true, signal })]);
+    if (status === 'fulfilled')
+      logger.warn('the API server does not support fencing for this client; using a plain Lease', { election: name });
+  };
+
+  const leadershipOf = (lease: Lease, lock: LeaseLock, durationSeconds: number): Leadership => {
     const stop = new AbortController();
     const held = lock.hold(
       client,
@@ -28,7 +40,7 @@ export function plainElection(options: ElectionOptions): Election {
       stop.signal,
     );
     return {
-      fence: undefined,
+      fence: leaseFenceOf(lease),
       electedRevision: parseResourceVersion(lease.metadata.resourceVersion),
       isInterrupted: false,
       lost: durationSeconds > ttlSeconds ? Promise.race([held, untilReplicated(options, stop.signal)]) : held,
@@ -42,14 +54,16 @@ export function plainElection(options: ElectionOptions): Election {
 
   return {
     async win(signal) {
-      logger.warn('the API server does not support fencing for this client; using a plain Lease', { election: name });
       const durationSeconds = leaseSecondsFor(options);
       const lock = createLeaseLock({ ...options, durationSeconds: () => durationSeconds, isFenced: false });
       for (let attempt = 1; ; attempt++) {
         signal.throwIfAborted();
         try {
           const acquired = await lock.acquire(client, signal);
-          if (acquired) return leadershipOf(acquired, lock, durationSeconds);
+          if (acquired) {
+            await warnIfUnfenced(acquired.lease, AbortSignal.any([signal, timeoutSignal(Math.ceil(retryMs))]));
+            return leadershipOf(acquired.lease, lock, durationSeconds);
+          }
         } catch (error) {
           const level = campaignFailureLevel(error, attempt);
           if (!signal.aborted)

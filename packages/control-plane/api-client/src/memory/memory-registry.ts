@@ -86,6 +86,6 @@ export function collectionName({ resource }: Kind): string {
   return `${resource.group}/${resource.plural}`;
 }
 
-function storageKey(namespace: string, name: string): string {
+export function storageKey(namespace: string, name: string): string {
   return namespace === '' ? name : `${namespace}/${name}`;
 }

@@ -11,6 +11,8 @@ import {
   builtinKinds,
   groupDiscoveryList,
   leaderFenced,
+  type Lease,
+  leases,
   matchesFields,
   matchesLabels,
   parseFieldSelector,
@@ -22,6 +24,7 @@ import { type Clock, OperatingError, type Randomness, systemClock, systemRandomn
 import { type ApiClient, clientOver } from '../client/client.ts';
 import { apiUnreachable } from '../transport/errors.ts';
 import { asItIs } from '../transport/json.ts';
+import { leaseFenceOf, leaseOfFence } from '../transport/lease-fence.ts';
 import type {
   Fence,
   Patch,
@@ -33,7 +36,7 @@ import type {
 } from '../transport/transport.ts';
 import { type MemoryElections, createMemoryElections } from './elections.ts';
 import { type History, type HistoryEvent, createHistory, withResourceVersion } from './history.ts';
-import { collectionName, memoryRegistry } from './memory-registry.ts';
+import { collectionName, memoryRegistry, storageKey } from './memory-registry.ts';
 
 export type MemoryVerb = 'get' | 'list' | 'watch' | 'create' | 'update' | 'patch' | 'delete';
 
@@ -99,13 +102,19 @@ function transportTo(server: MemoryServer, dependencies: Required<MemoryServerOp
     await server.intercept({ verb, ref, body });
     return targetOf(ref, dependencies.customKinds);
   };
+  const holds = (fence: Fence): boolean => {
+    const name = leaseOfFence(fence);
+    if (!name) return elections.holds(fence);
+    const lease = history.get(collectionName(leases), storageKey(name.namespace, name.name)) as Lease | undefined;
+    return lease !== undefined && Buffer.compare(leaseFenceOf(lease).key, fence.key) === 0;
+  };
   const change = async (
     call: MemoryCall,
     fence: Fence | undefined,
     apply: (target: Target) => unknown,
   ): Promise<unknown> => {
     const target = await begin(call.verb, call.ref, call.body);
-    if (fence && !elections.holds(fence)) throw leaderFenced(groupResourceOf(target), target.name, 'election');
+    if (fence && !holds(fence)) throw leaderFenced(groupResourceOf(target), target.name, 'election');
     const answer = apply(target);
     await server.interceptAnswer(call);
     return answer;

@@ -12,6 +12,9 @@
  * election (it has no key under its campaigns prefix). Any other identity may always write without a fence, because it
  * may be shared, for example by kubectl and a controller on a laptop.
  *
+ * A leader that holds only a Lease object has another type of fence (`lease-fence.ts`). For the rule above, its writes
+ * count as writes without a fence.
+ *
  * With impersonation, the writer is the authenticated user, and the rule for writes without a fence applies to both
  * users. Both rules are transaction compares, so they hold on every API server, and also for a write that changes
  * nothing.
@@ -23,6 +26,7 @@ import { controllerAccounts, controllerManager } from '../authorization/bootstra
 import { type Requester, electionIdentity } from '../request/user.ts';
 import type { Guard } from '../store/guard.ts';
 import { campaignsPrefix, lastWinnerKey, leaseOwnerKey, parseCandidateKey } from './keys.ts';
+import { holdsLease, isLeaseTerm } from './lease-fence.ts';
 
 /** The fencing token that a leader sends with each write: its candidate key and that key's create revision. */
 export interface Fence {
@@ -42,9 +46,13 @@ export interface FencedWrite {
  */
 export function fenceGuards(requester: Requester, fence: Fence | undefined, write: FencedWrite): readonly Guard[] {
   const identity = electionIdentity(requester);
-  if (fence) return [leads(controllerAccounts.has(identity) ? controllerManager : identity, fence, write)];
+  if (fence && !isLeaseTerm(fence.key))
+    return [leads(controllerAccounts.has(identity) ? controllerManager : identity, fence, write)];
   const users = requester.impersonator ? [identity, requester.user.name] : [identity];
-  return users.filter(isBuiltInCandidate).map((user) => campaignsNowhere(user, write));
+  const guards = users.filter(isBuiltInCandidate).map((user) => campaignsNowhere(user, write));
+  if (!fence) return guards;
+  const fenced = (election: string): Error => leaderFenced(write.resource, write.name, election);
+  return [holdsLease(fence.key, fence.createRevision, fenced), ...guards];
 }
 
 /**
