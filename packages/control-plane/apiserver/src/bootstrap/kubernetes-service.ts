@@ -65,7 +65,7 @@ async function keepService(options: AdvertiseOptions): Promise<void> {
     const ends = [signal, changes.next()];
     let pauseMs = repairEveryMs;
     try {
-      const ready = await readyServers(options);
+      const ready = await readyServers(options.client, options.context.signal);
       await writeService(options, ready.some(({ port }) => port === own.port) ? ready : [own]);
     } catch (error) {
       if (!signal.aborted) logger.warn('failed to reconcile the kubernetes Service', { error: errorMessageOf(error) });
@@ -137,7 +137,7 @@ function createPresence({ client, own }: AdvertiseOptions): Presence {
  * Returns the addresses of the ready API servers, sorted and without duplicates. Duplicates occur when several servers
  * advertise the address of one load balancer.
  */
-async function readyServers({ client, context: { signal } }: AdvertiseOptions): Promise<readonly AdvertisedAddress[]> {
+export async function readyServers(client: EtcdClient, signal: AbortSignal): Promise<readonly AdvertisedAddress[]> {
   const { kvs } = await client.kv.range(prefixRange(keyPrefix), { signal });
   const values = new Set(kvs.map(({ value }) => Buffer.from(value).toString()));
   return [...values].sort().map((value) => JSON.parse(value) as AdvertisedAddress);

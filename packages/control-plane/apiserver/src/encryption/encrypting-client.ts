@@ -26,11 +26,13 @@ type Chains = ReadonlyMap<string, readonly Provider[]>;
 /**
  * Wraps a store client so that it encrypts and decrypts the configured resources.
  * @param rules returns the current encryption rules, which may change at any time.
+ * @param implied returns the providers of resources that are encrypted although no rule names them.
  */
 export function encryptingClient(
   client: EtcdClient,
   rules: () => EncryptionRules,
   kinds: () => KindRegistry,
+  implied: () => Chains,
 ): EtcdClient {
   let known: { readonly rules: EncryptionRules; readonly kinds: KindRegistry; readonly chains: Chains } | undefined;
   const chains = (): Chains => {
@@ -41,11 +43,13 @@ export function encryptingClient(
     return known.chains;
   };
 
+  const providersFor = (etcdKey: string) => chainOf(chains(), etcdKey) ?? chainOf(implied(), etcdKey);
+
   const encrypted = (operation: Operation): Operation => {
     if (operation.type === 'txn') return { ...operation, ...encryptedTxn(operation) };
     if (operation.type !== 'put' || operation.value === undefined) return operation;
     const etcdKey = decodeUtf8(operation.key);
-    const provider = chainOf(chains(), etcdKey)?.[0];
+    const provider = providersFor(etcdKey)?.[0];
     return provider ? { ...operation, value: encrypt(provider, operation.value, etcdKey) } : operation;
   };
   const encryptedTxn = ({ success, failure, ...request }: TxnRequest): TxnRequest => ({
@@ -57,7 +61,7 @@ export function encryptingClient(
   const decrypted = (kv: KeyValue): KeyValue => {
     if (kv.value.length === 0) return kv;
     const etcdKey = decodeUtf8(kv.key);
-    const chain = chainOf(chains(), etcdKey);
+    const chain = providersFor(etcdKey);
     return chain ? decrypt(chain, kv, etcdKey) : kv;
   };
   const decryptedTxn = ({ responses, ...response }: TxnResponse): TxnResponse => ({

@@ -74,6 +74,9 @@ export function startControllers(core: Core, options: ApiServerOptions): void {
   tasks.run('flow control configuration', () => followFlowConfiguration({ ...common, control: flow, caches }));
   tasks.run('APIService auto-registration', () => keepOwnApiServices({ ...common, kinds, client, randomness }));
   tasks.run('cluster authentication trust', () => keepAuthenticationSettings({ ...common, settings: options }));
+  tasks.run('encryption of deployed Secrets', (signal) =>
+    core.deployedSecrets.run({ client, address: advertised?.address, clock, logger }, signal),
+  );
   if (intervalMs > 0) tasks.run('compactor', (signal) => runCompactor({ client, clock, logger, intervalMs }, signal));
   if (legacyUses) tasks.run('legacy token tracking', () => legacyUses.run(common));
   if (advertised && range) {

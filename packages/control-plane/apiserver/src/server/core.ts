@@ -39,6 +39,7 @@ import { type CustomResources, serveCustomResources } from '../custom/custom-res
 import { conversionAnswerMaxBytes } from '../custom/webhook-conversion.ts';
 import { type ClusterDial, dialDirect } from '../egress/dial.ts';
 import { type WebhookClient, createWebhookClient } from '../egress/post-json.ts';
+import { type DeployedSecrets, createDeployedSecrets } from '../encryption/deployed-secrets.ts';
 import { encryptingClient } from '../encryption/encrypting-client.ts';
 import { ElectionMonitor } from '../elections/election-monitor.ts';
 import { ClientMemory } from '../request/client-memory.ts';
@@ -73,6 +74,7 @@ interface Storage {
   /** The underlying store client, without the wrappers that encrypt values and fail fast during a store outage. */
   readonly rawClient: EtcdClient;
   readonly client: EtcdClient;
+  readonly deployedSecrets: DeployedSecrets;
   readonly checkStore: GuardedStore['check'];
   readonly storeWatch: ReturnType<typeof createStoreWatch>;
   readonly caches: KindCaches;
@@ -208,11 +210,13 @@ function openStorage(options: ApiServerOptions, { kinds, clock, memory, randomne
     logger,
   });
   const { client: guarded, check: checkStore } = guardAgainstOutage(rawClient);
+  const deployedSecrets = createDeployedSecrets(encryption ?? []);
   const client = encryption
     ? encryptingClient(
         guarded,
         () => encryption,
         () => kinds.current,
+        () => deployedSecrets.chains(),
       )
     : guarded;
   const storeWatch = createStoreWatch(client, logger);
@@ -230,7 +234,15 @@ function openStorage(options: ApiServerOptions, { kinds, clock, memory, randomne
     },
     queue: { capacity: options.watcherCapacity ?? 8_192, maxBytes: watcherMaxBytes },
   });
-  return { rawClient, client, checkStore, storeWatch, caches, freshness: createFreshness(createFreshRevision(client)) };
+  return {
+    rawClient,
+    client,
+    deployedSecrets,
+    checkStore,
+    storeWatch,
+    caches,
+    freshness: createFreshness(createFreshRevision(client)),
+  };
 }
 
 function createResources(

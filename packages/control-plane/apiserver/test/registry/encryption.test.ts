@@ -8,7 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { type ApiServerOptions, apiServerOptionTable, apiServerOptions } from '@flotilla/apiserver';
-import { parseOptions } from '@flotilla/base';
+import { parseOptions, silentLogger } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { createEtcdClient } from '@flotilla/store-client';
 import { createAuthority } from '../support/certificates.ts';
 import { startCluster } from '../support/cluster.ts';
@@ -91,7 +92,7 @@ t.test('reading a Secret whose encryption key is not configured fails with an er
     [code, json.message],
     [500, /no provider of the encryption configuration can decrypt k8s:enc:secretbox:v1:two:/u],
   );
-  t.match((await client.get(secrets)).headers['warning'], /1 of the secrets are left out/u);
+  t.match(await client.get(secrets), { code: 500, text: '/registry/secrets/default/s ' });
   // A ciphertext that is copied to another store key cannot be decrypted.
   await client.create(secrets, { metadata: { name: 'own' }, data: {} });
   await store.kv.put({ key: '/registry/secrets/default/moved', value: await stored('secrets', 'own') });
@@ -128,4 +129,28 @@ t.test('an invalid EncryptionConfiguration is rejected at startup', async (t) =>
   for (const resources of [['*'], ['secrets.*'], ['secrets.'], ['*.*', 'secrets'], ['*.', 'secrets'], ['a.b', 'a.b']]) {
     await t.rejects(encryptionFor(resources, [gcm]), { code: 'INVALID_OPTIONS' }, resources.join(', '));
   }
+});
+
+t.test('deployed Secrets are encrypted with the key for Secrets, once every server can read them', async (t) => {
+  const own = await startCluster();
+  const etcd = createEtcdClient({ endpoints: [own.etcd.endpoint] });
+  t.teardown(async () => {
+    etcd.close();
+    await own.stop();
+  });
+  const manifest = '/registry/apps.clusternet.io/manifests/default/secret';
+  const valueOf = async () => Buffer.from((await etcd.kv.range({ key: manifest })).kvs[0]?.value ?? '').toString();
+  await etcd.kv.put({ key: manifest, value: '{"password":"hunter2"}' });
+  await own.client().create('/api/v1/nodes', {
+    metadata: { name: 'old', labels: { 'node-role.kubernetes.io/control-plane': '' } },
+    status: { addresses: [{ type: 'InternalIP', address: '10.0.0.2' }] },
+  });
+  const encryption = await encryptionOf(gcm);
+  const warnings: unknown[] = [];
+  await own.another({ encryption, logger: { ...silentLogger, warn: (_, fields) => void warnings.push(fields) } });
+  await until(() => JSON.stringify(warnings).includes('10.0.0.2') || undefined);
+  t.match(await valueOf(), 'hunter2');
+  await own.another({ encryption, advertised: { address: '10.0.0.2', port: 6443 } });
+  await until(async () => (await valueOf()).startsWith('k8s:enc:aesgcm:v1:one:') || undefined);
+  t.notMatch(await valueOf(), 'hunter2');
 });

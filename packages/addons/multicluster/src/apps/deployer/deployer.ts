@@ -4,12 +4,13 @@
  * disappeared.
  */
 import { once } from 'node:events';
-import { apiVersionOf, secrets } from '@flotilla/api';
+import { apiVersionOf, secrets, validatingAdmissionPolicies } from '@flotilla/api';
 import { type ApiClient, discoverResources, nameKey, nameOfKey, unlessNotFound } from '@flotilla/api-client';
-import { createTaskGroup } from '@flotilla/base';
+import { createTaskGroup, errorMessageOf } from '@flotilla/base';
 import { toFeed, feedText } from '../kinds/feed.ts';
 import { descriptionDriver, isRemovable, managedLabel } from './descriptions.ts';
-import { digestLabel, helmDriver } from './helm-releases.ts';
+import { digestLabel, guardRecords, labeledRecords, recordsOf, removeGuard } from './helm-records.ts';
+import { helmDriver } from './helm-releases.ts';
 import { type HelmAccess, withHelm } from './helm.ts';
 import { type DeployerContext, followReleases } from './releases.ts';
 
@@ -22,6 +23,12 @@ export async function runDeployer(options: DeployerOptions): Promise<void> {
   const { signal } = options;
   const context = { ...options, group: createTaskGroup() };
   try {
+    // Guard before the first chart arrives, so that no tenant can prepare a record for it. Each chart tries again.
+    context.group.run('guard of Helm records', async (ended) => {
+      await guardRecords(context, [labeledRecords], ended).catch((error: unknown) => {
+        if (!ended.aborted) options.logger.warn("failed to guard Helm's records", { reason: errorMessageOf(error) });
+      });
+    });
     followReleases(context, descriptionDriver(context));
     followReleases(context, helmDriver(context, options));
     if (!signal.aborted) await Promise.race([context.group.stopped, once(signal, 'abort')]);
@@ -57,8 +64,14 @@ export async function removeDeployedWork(
     records.items.map(({ metadata: { namespace, labels } }) => nameKey({ namespace, name: labels?.['name'] ?? '' })),
   )) {
     const { namespace, name } = nameOfKey(key);
+    // The agent guards each release that it deploys, so the label of an unguarded release is forged.
+    const guard = recordsOf({ namespace, name });
+    if (!(await unlessNotFound(child.resource(validatingAdmissionPolicies).get({ name: guard.name }, { signal }))))
+      continue;
     await withHelm(options, signal, (helm) => helm.run(['uninstall', name, `--namespace=${namespace}`]));
+    await removeGuard(child, guard, signal);
     removed.push(`Helm release ${key}`);
   }
+  await removeGuard(child, labeledRecords, signal);
   return removed;
 }

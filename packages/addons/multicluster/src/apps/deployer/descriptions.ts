@@ -28,6 +28,7 @@ import {
   runsOnce,
   typeFinder,
 } from './child-objects.ts';
+import { isHelmRecord } from './helm-records.ts';
 import type { DeployerContext, Driver } from './releases.ts';
 
 /**
@@ -168,6 +169,7 @@ export function descriptionDriver(context: DeployerContext): Driver<Description>
 function objectIn({ spec: { feed, raw, replicas } }: Description, origin: string): Workload {
   const object = JSON.parse(Buffer.from(raw[0], 'base64').toString()) as Workload;
   if (feedId(toFeed(object)) !== feedId(feed)) throw new Error(`spec.raw is not ${feedText(feed)}`);
+  if (isHelmRecord(object)) throw new Error(`${feedText(feed)} is a Helm release record: deploy a HelmChart instead`);
   const metadata = { ...object.metadata, labels: { ...object.metadata.labels, [managedLabel]: origin } };
   return { ...object, metadata, ...(replicas !== undefined && { spec: { ...object.spec, replicas } }) };
 }

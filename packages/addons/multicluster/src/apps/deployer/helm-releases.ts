@@ -3,14 +3,7 @@
  * record, so that a restarted agent does not upgrade unchanged releases. Between upgrades, the agent polls the chart's
  * objects for health and drift without running Helm.
  */
-import {
-  type KubeObject,
-  type Label,
-  type Readiness,
-  applyMergePatch,
-  customResourceDefinitions,
-  secrets,
-} from '@flotilla/api';
+import { type KubeObject, type Readiness, applyMergePatch, customResourceDefinitions, secrets } from '@flotilla/api';
 import { type ApiClient, createWorkQueue, unlessNotFound } from '@flotilla/api-client';
 import { isRecord, timeoutSignal } from '@flotilla/base';
 import { shortDigest, toFeed, feedText } from '../kinds/feed.ts';
@@ -25,15 +18,9 @@ import {
   typeFinder,
 } from './child-objects.ts';
 import { type Credentials, type Helm, type HelmAccess, commonFlags, deployFlags, withHelm } from './helm.ts';
+import { digestLabel, guardRecords, labeledRecords, recordsOf, removeGuard } from './helm-records.ts';
 import type { DeployerContext, Driver } from './releases.ts';
 
-/** Marks Helm's record of a release that the agent deployed. See `labelOf` for the value. */
-export const digestLabel = 'multicluster.flotilla.dev/digest' satisfies Label<{
-  on: 'Secret';
-  value: 'text';
-  writer: 'tenant';
-  isPublic: false;
-}>;
 const pollMs = { ready: 15_000, failed: 15_000, waiting: 2000 };
 /**
  * The field manager for drift corrections. It is Helm's own, so that Helm's next upgrade can remove the fields that a
@@ -62,6 +49,7 @@ interface Installed {
 
 const nameOf = ({ spec, metadata }: HelmRelease): string => spec.releaseName ?? metadata.name;
 const targetOf = (release: HelmRelease): string => `${release.spec.targetNamespace}/${nameOf(release)}`;
+const guardOf = (release: HelmRelease) => recordsOf({ namespace: release.spec.targetNamespace, name: nameOf(release) });
 const contentOf = ({ spec }: HelmRelease): string => shortDigest({ ...spec, chartPullSecret: undefined });
 /**
  * Returns the label value that records, on a Helm revision, a digest of the spec that the agent deployed. It includes
@@ -79,12 +67,23 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
   const using = <T>({ spec }: HelmRelease, signal: AbortSignal, use: (helm: Helm) => Promise<T>) =>
     withHelm(access, AbortSignal.any([signal, timeoutSignal(300_000 + 5000 * (spec.timeoutSeconds ?? 0))]), use);
 
+  /**
+   * Guards a release's records, and then reads them. A release that somebody else has installed is left unguarded, so
+   * that its owner can still upgrade it.
+   */
+  const guardedHistoryOf = async (release: HelmRelease, signal: AbortSignal) => {
+    const before = await historyOf(child, release, signal);
+    if (known.has(targetOf(release)) || (before.latest && !before.isOurs)) return before;
+    const isNew = await guardRecords(context, [labeledRecords, guardOf(release)], signal);
+    return isNew ? historyOf(child, release, signal) : before;
+  };
+
   const install = async (release: HelmRelease, signal: AbortSignal): Promise<Installed> => {
     const { spec } = release;
-    const { latest, isOurs } = await historyOf(child, release, signal);
+    const { latest, isOurs } = await guardedHistoryOf(release, signal);
     const { status = 'uninstalled', version = '0', [digestLabel]: digest } = latest?.labels ?? {};
     const isInstall = status === 'uninstalled';
-    if (!isInstall && !isOurs)
+    if (latest && !isOurs)
       throw new Error(`the Helm release ${targetOf(release)} exists, and was not installed from the parent`);
     if (status === 'deployed' && digest === labelOf(release, Number(version))) {
       const installed = known.get(targetOf(release));
@@ -162,6 +161,7 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
       const { isOurs } = await historyOf(child, release, signal);
       if (isOurs)
         await using(release, signal, (helm) => helm.run(['uninstall', nameOf(release), ...commonFlags(release.spec)]));
+      await removeGuard(child, guardOf(release), signal);
     },
   };
 }

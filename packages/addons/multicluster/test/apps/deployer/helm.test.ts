@@ -5,7 +5,15 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { clusterRoles, configMaps, customResourceDefinitions, deployments, jobs, secrets } from '@flotilla/api';
+import {
+  clusterRoles,
+  configMaps,
+  customResourceDefinitions,
+  deployments,
+  jobs,
+  secrets,
+  validatingAdmissionPolicyBindings,
+} from '@flotilla/api';
 import { until } from '@flotilla/base/test/support/until';
 import { helmReleases, removeDeployedWork } from '@flotilla/multicluster/apps';
 import t, { type Test } from 'tap';
@@ -370,13 +378,16 @@ t.test(
 );
 
 t.test('removeDeployedWork uninstalls the Helm releases that the agent installed, and no others', async (t) => {
-  const { record, access, helm } = start(t);
-  for (const version of [1, 2]) await record(version, { [digestLabel]: `abc-${version}` });
+  const { record, access, helm, deploy, child } = start(t);
+  await deploy();
+  t.equal((await child.resource(validatingAdmissionPolicyBindings).list()).items.length, 2);
+  await record(4, { name: 'forged', [digestLabel]: 'abc-4' });
   await record(3, { name: 'foreign' });
   t.strictSame(
     [await removeDeployedWork({ ...access, signal }), helm.takeCalls()],
     [['Helm release shop/web'], ['uninstall web --namespace=shop']],
   );
+  t.strictSame((await child.resource(validatingAdmissionPolicyBindings).list()).items, []);
 });
 
 t.test("a Job in a chart affects the HelmRelease's health as long as the Job exists", async (t) => {
