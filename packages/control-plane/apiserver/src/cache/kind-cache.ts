@@ -35,7 +35,7 @@ import { createPacker } from './packed-version.ts';
 import { RecentEvents } from './recent-events.ts';
 import { SortedKeys } from './sorted-keys.ts';
 import { type StoreChange, type StoreWatch, type Subscriber, decodeStoreKey } from './store-watch.ts';
-import { type Draft, type Version, storedVersion } from './version.ts';
+import { type Draft, type Version, storedVersion, unreadableValue } from './version.ts';
 import { type Backlog, type History, type QueueLimits, Watcher, replay } from './watcher.ts';
 
 export interface KindCacheOptions {
@@ -94,6 +94,8 @@ export class KindCache implements Subscriber, History {
   #objects = new Map<string, Version>();
   /** Keys whose current value cannot be decoded as an object. */
   readonly #unreadable = new Set<string>();
+  /** The last revision that wrote or replaced such a value. No watch may replay it, because it looks like a deletion. */
+  #unreadableRevision = 0;
   /**
    * The objects that this server is currently writing, by key. An entry is removed when the store watch reports a
    * change to its key.
@@ -158,7 +160,7 @@ export class KindCache implements Subscriber, History {
 
   /** The oldest revision at which a watch can start. */
   get windowStart(): number {
-    return this.#recent.start;
+    return Math.max(this.#recent.start, this.#unreadableRevision);
   }
 
   get size(): number {
@@ -218,10 +220,12 @@ export class KindCache implements Subscriber, History {
   }
 
   /**
-   * Returns the number of stored values under a prefix that cannot be decoded, and are therefore missing from lists.
+   * Checks that no object under a prefix, or none with this name, is missing from the cache.
+   * @throws ApiError InternalError if a stored value cannot be decoded, because readers would take it for deleted
    */
-  countUnreadable(prefix: string): number {
-    return [...this.#unreadable].filter((key) => key.startsWith(prefix)).length;
+  checkReadable(prefix: string, name: string | undefined): void {
+    for (const key of this.#unreadable)
+      if (key.startsWith(prefix) && (name === undefined || key.endsWith(`/${name}`))) throw unreadableValue(key);
   }
 
   /** Tests the first `limit` objects under a prefix, in the store's key order, and returns those that match `selects`. */
@@ -449,7 +453,7 @@ export class KindCache implements Subscriber, History {
       const version = draft?.value.equals(value) ? draft.at(revision) : storedVersion(resource, key, value, revision);
       return isOutdated === true ? { ...version, isOutdated } : version;
     } catch (error) {
-      // Another writer stored this value in another format. Skip it, so that the other objects stay visible.
+      // The value has another format, or its encryption key is missing. The other objects can still be read by name.
       this.#options.logger.error('failed to decode a stored value', { key, revision, error: errorMessageOf(error) });
       return undefined;
     }
@@ -479,7 +483,12 @@ export class KindCache implements Subscriber, History {
   #apply({ type, key, revision, kv }: StoreChange): void {
     if (revision <= this.#loadRevision) return;
     const previous = this.#objects.get(key);
+    const wasUnreadable = this.#unreadable.has(key);
     const current = type === 'put' ? this.#presentVersion(kv, key) : undefined;
+    if (wasUnreadable || (type === 'put' && !current)) {
+      this.#unreadableRevision = revision;
+      this.#watchers.end();
+    }
     this.#drafts.delete(key);
     if (type === 'delete') this.#unreadable.delete(key);
     if (!previous && !current) return;

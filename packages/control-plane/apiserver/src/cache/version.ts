@@ -3,7 +3,15 @@
  * as bytes outside the JavaScript heap. Only the labels and fields that selectors use are kept in parsed form, and code
  * that needs other fields parses the bytes.
  */
-import { type KubeObject, type Resource, fromKubeApiserver, isProtobuf, objectJson } from '@flotilla/api';
+import {
+  type ApiError,
+  type KubeObject,
+  type Resource,
+  fromKubeApiserver,
+  internalError,
+  isProtobuf,
+  objectJson,
+} from '@flotilla/api';
 import { checkDecrypted } from '../store/decrypted.ts';
 
 export interface Version {
@@ -183,6 +191,13 @@ export function decodeStored(value: Uint8Array): KubeObject {
   const object = isForeign ? fromKubeApiserver(bytes) : (JSON.parse(bytes.toString()) as KubeObject);
   if (typeof object.metadata.name !== 'string') throw new TypeError('a stored object has no metadata.name');
   return object;
+}
+
+/** Returns the error of a list or a watch that would omit the object at this key. */
+export function unreadableValue(key: string): ApiError {
+  return internalError(
+    `the value at ${key} can't be decrypted or decoded: get that object for the reason, and then restore its encryption key, or delete the value from the store`,
+  );
 }
 
 /**

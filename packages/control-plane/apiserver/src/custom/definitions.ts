@@ -64,6 +64,8 @@ export const wholeWatch = {
   allowWatchBookmarks: true,
   sendInitialEvents: true,
   timeoutSeconds: 0,
+  // One unreadable definition must not keep the server from serving the others.
+  skipsUnreadable: true,
 } as const;
 
 const retryMs = 500;

@@ -18,7 +18,7 @@ import { ApiError, type Resource, type Target, badRequest, expired, resourceVers
 import { errorCodeOf, unlessAborted } from '@flotilla/base';
 import { CompactedError, type EtcdClient, type KeyValue, type RangeRequest, prefixRange } from '@flotilla/store-client';
 import type { KindCache } from '../cache/kind-cache.ts';
-import { type Version, ifDecodable, parseVersion, storedVersion } from '../cache/version.ts';
+import { type Version, ifDecodable, parseVersion, storedVersion, unreadableValue } from '../cache/version.ts';
 import type { Freshness } from '../cache/freshness.ts';
 import { cachedResource } from '../cache/cached-resource.ts';
 import { servedVersions } from '../cache/served-versions.ts';
@@ -102,6 +102,7 @@ async function cachedPage(
   { signal }: RequestContext,
 ): Promise<ListResult> {
   const prefix = collectionPrefix(target);
+  cache.checkReadable(prefix, name);
   const { revision } = cache;
   const remainingItemCount = isEverything && limit > 0 ? cache.count(prefix) - limit : undefined;
   // Read one more than the page holds: the extra object shows where the next page begins.
@@ -139,7 +140,7 @@ async function continuedPage(
 async function storePage(
   { client, cache }: ListSources,
   target: Target,
-  { selects, isEverything }: Selection,
+  { selects, isEverything, name }: Selection,
   from: ContinueToken,
   limit: number,
   { signal, hold }: RequestContext,
@@ -172,6 +173,7 @@ async function storePage(
     await nextStep();
     for (const [index, { stored, cached }] of keys.entries()) {
       const version = cached ?? (await uncached.next()).value;
+      if (!version && (name === undefined || stored.endsWith(`/${name}`))) throw unreadableValue(stored);
       if (version && selects(version)) {
         if (!cached) hold?.(version.bytes.length);
         versions.push(version);

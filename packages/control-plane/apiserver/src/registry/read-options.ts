@@ -42,6 +42,8 @@ export interface WatchOptions extends ReadOptions {
    * election.
    */
   readonly bookmarksAtOnce?: boolean;
+  /** If true, stored values that cannot be decoded are omitted. Default: they make the watch fail. */
+  readonly skipsUnreadable?: boolean;
   readonly sendInitialEvents: boolean | undefined;
   /** The duration after which the watch ends. 0 lets the server choose. */
   readonly timeoutSeconds: number;

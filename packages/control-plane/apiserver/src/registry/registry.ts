@@ -18,7 +18,6 @@ import {
   notFound,
   groupResourceOf,
   servedPart,
-  servesVerb,
 } from '@flotilla/api';
 import type { AdmissionAttributes, ShownType } from '../admission/plugin.ts';
 import { clusterReaders } from '../admission/cluster-reader.ts';
@@ -32,7 +31,7 @@ import type { Freshness } from '../cache/freshness.ts';
 import { type ListResult, listObjects } from './list.ts';
 import { type ListOptions, type WatchOptions, parseResourceVersion } from './read-options.ts';
 import { type RequestContext, type Write, type WriteContext } from './request.ts';
-import { collectionPrefix, objectKey } from '../store/keys.ts';
+import { objectKey } from '../store/keys.ts';
 import { servedObject } from '../cache/served-versions.ts';
 import type { StandingWatches } from './standing-watches.ts';
 import { readCached } from '../cache/stored-object.ts';
@@ -72,8 +71,6 @@ export interface Registry {
   readonly kinds: LiveKinds;
   /** Returns the number of objects of a kind in its watch cache. */
   count(kind: Kind): number;
-  /** Returns the number of objects in a collection that lists omit because their stored values cannot be decoded. */
-  countUnreadable(target: Target): number;
   /**
    * Returns an object, or the view of it that a subresource provides.
    * @param subresource the subresource name, or empty for the object itself.
@@ -127,9 +124,6 @@ export function createRegistry(options: RegistryOptions): Registry {
   const registry: Registry = {
     kinds,
     count: ({ resource }) => options.caches.of(resource).size,
-    // A kind that does not support watch is not stored and has no cache, so its count is 0.
-    countUnreadable: (target) =>
-      servesVerb(target.kind, '', 'watch') ? cacheOf(target).countUnreadable(collectionPrefix(target)) : 0,
 
     async get(target, subresource, resourceVersion, context) {
       const part = servedPart(target.kind, subresource);

@@ -66,6 +66,7 @@ export async function watchObjects(
   if (after !== undefined && after < cache.windowStart) {
     throw expired(`too old resource version: ${after} (${cache.windowStart})`);
   }
+  if (options.skipsUnreadable !== true) cache.checkReadable(collectionPrefix(target), name);
   // With `sendInitialEvents=false`, a watch from the current state skips the existing objects and starts after the
   // cache's current revision.
   const start = options.sendInitialEvents === false && fromPresent ? cache.revision : after;

@@ -169,11 +169,6 @@ class ResourceRequest {
 
   async list(): Promise<Answer> {
     const list = await this.#options.dispatch.list(this.target, parseListOptions(this.#query), this.#exchange);
-    const unreadable = this.#options.registry.countUnreadable(this.target);
-    if (unreadable > 0) {
-      const why = "they cannot be decoded, for example because an encryption key is missing; see the API server's log";
-      this.#warnings.push(`${unreadable} of the ${this.target.kind.plural} are left out: ${why}`);
-    }
     this.#exchange.audited?.answered(() => listObject(this.target.kind, list));
     const listed = { versions: list.versions, metadata: listMeta(list) };
     return this.#answer(200, await renderList(this.#rendering, listed, this.#exchange));

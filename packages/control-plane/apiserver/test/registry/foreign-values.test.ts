@@ -44,16 +44,31 @@ t.test(
   },
 );
 
-t.test('a list skips an undecodable stored object with a warning and still returns the other objects', async (t) => {
+t.test('a list or a watch fails if it would omit an undecodable object', async (t) => {
   for (const name of ['a', 'b', 'c']) await client.create(configMaps, configMap(name));
-  const first = await client.get(`${configMaps}?limit=1`);
-  t.match(first.headers['warning'], /1 of the configmaps are left out/u);
-  const rest = await client.get(`${configMaps}?continue=${first.json.metadata.continue}`);
-  t.same(
-    rest.json.items.map(({ metadata }) => metadata.name),
-    ['b', 'c'],
-  );
+  const { resourceVersion } = (await client.get(`${configMaps}/c`)).json.metadata;
+  for (const query of ['', 'limit=1', `resourceVersion=${resourceVersion}&resourceVersionMatch=Exact`, 'watch=1'])
+    t.match(
+      await client.get(`${configMaps}?${query}`),
+      { code: 500, text: '/registry/configmaps/default/b-bad' },
+      query,
+    );
+  t.equal((await client.get(`${configMaps}?fieldSelector=metadata.name%3Da`)).code, 200);
+  t.equal((await client.get('/api/v1/namespaces/kube-system/configmaps')).code, 200);
   t.equal((await client.get(`${configMaps}/b-bad`)).code, 500);
   const service = { metadata: { name: 'new' }, spec: { ports: [{ port: 80 }] } };
   t.equal((await client.create('/api/v1/namespaces/default/services', service)).code, 201);
+});
+
+t.test('an object that becomes undecodable ends its watches, and is not reported as deleted', async (t) => {
+  const path = '/api/v1/namespaces/kube-public/configmaps';
+  const { resourceVersion } = (await client.create(path, configMap('kept'))).json.metadata;
+  const types: string[] = [];
+  for await (const { type } of client.watch(`${path}?watch=1&fieldSelector=metadata.name%3Dkept`)) {
+    types.push(type);
+    if (types.length > 1) break;
+    await store.kv.put({ key: '/registry/configmaps/kube-public/kept', value: 'k8s:enc:aesgcm:v1:lost:' });
+  }
+  t.strictSame(types, ['ADDED']);
+  t.match((await client.get(`${path}?watch=1&resourceVersion=${resourceVersion}`)).json, { object: { code: 410 } });
 });

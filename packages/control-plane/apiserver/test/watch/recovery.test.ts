@@ -150,6 +150,7 @@ t.test('a starting API server loads every page of pods into its cache before any
     cluster.another({ logger: { ...silentLogger, error: (message) => void log.emit(message) } }),
     once(log, 'failed to decode a stored value'),
   ]);
+  await store.kv.deleteRange({ key: '/registry/pods/many/the-last' });
   const { json } = await cluster.client(cluster.admin, server).get('/api/v1/namespaces/many/pods');
   t.equal(json.items.map(({ metadata }) => metadata.name).join(), names.join());
 });
