@@ -7,6 +7,10 @@
  *
  * A pod that can run on no other node is not evicted just because its node is unreachable. Its replacement would only
  * wait for the same node, where the pod may well be running.
+ *
+ * A pod with an identity or a single-writer claim is replaced only after a person has said that its machine is off. A
+ * StatefulSet waits for its terminating pod, and so does the scheduler for a ReadWriteOncePod claim. Nothing would hold
+ * back the replacement of a pod with a ReadWriteOnce claim, so such a pod is not evicted from an unreachable node.
  */
 import {
   type Node,
@@ -72,8 +76,14 @@ export const taintEvictionController: ControllerDefinition = {
       const nowMs = clock.wallMs();
       const metAtMs = ({ key: taint }: Taint): number => firstSeenMs.get(uid)?.get(taint) ?? nowMs;
       const boundAtMs = Date.parse(findCondition(pod, 'PodScheduled')?.lastTransitionTime ?? '') || 0;
-      const isSpared =
-        isUnreachable && !isTerminating(pod) && !hasOutOfServiceTaint(node) && isTiedToNode(context, pod);
+      const holdsBack = replacementGuardOf(context, pod);
+      const isInDoubt = isUnreachable && !isTerminating(pod) && !hasOutOfServiceTaint(node);
+      const isTied = isInDoubt && isTiedToNode(context, pod);
+      const isSpared = isTied || (isInDoubt && holdsBack === 'staying');
+      if (isSpared && !isTied) {
+        const message = `Pod ${keyOf(pod)} may still write to its ReadWriteOnce claim, so it is not replaced. If node ${node.metadata.name} is off, remove the node or give it the taint node.kubernetes.io/out-of-service:NoExecute`;
+        recorder.record(pod, { type: 'Warning', reason: 'WaitingForNode', message });
+      }
       const dueMs = taints.map((taint) => {
         if (isSpared && taint.key === unreachableTaint) return Infinity;
         const sinceMs =
@@ -87,11 +97,26 @@ export const taintEvictionController: ControllerDefinition = {
       }
       firstSeenMs.set(uid, new Map(taints.map((taint) => [taint.key, metAtMs(taint)])));
       if (inMs > 0) return { requeueAfterMs: inMs };
-      await evict(context, { pod, isUnreachable }, signal);
+      await evict(context, { pod, isUnreachable, force: isUnreachable && holdsBack === undefined }, signal);
       return undefined;
     };
   },
 };
+
+/**
+ * Returns the state in which a pod on an unreachable node keeps its replacement from starting, or undefined if the two
+ * may run at once.
+ */
+function replacementGuardOf({ caches }: ControllerContext, pod: Pod): 'terminating' | 'staying' | undefined {
+  if (controllerOf(pod)?.kind === 'StatefulSet') return 'terminating';
+  const modes = (pod.spec.volumes ?? []).flatMap(({ persistentVolumeClaim: source }) => {
+    const claim = source && caches.of(persistentVolumeClaims).get(`${pod.metadata.namespace}/${source.claimName}`);
+    const own = claim?.spec.accessModes ?? [];
+    return own.includes('ReadWriteMany') ? [] : own;
+  });
+  if (modes.includes('ReadWriteOncePod')) return 'terminating';
+  return modes.includes('ReadWriteOnce') ? 'staying' : undefined;
+}
 
 /** Returns true if the pod's volumes, node selector or node affinity rule out every node but its own. */
 function isTiedToNode({ caches }: ControllerContext, pod: Pod): boolean {
@@ -107,9 +132,12 @@ function isTiedToNode({ caches }: ControllerContext, pod: Pod): boolean {
   return matchers.length > 0 && !caches.of(nodes).list().some(isAlternative);
 }
 
+/**
+ * Deletes a pod. `force` is for an unreachable node, whose kubelet cannot confirm that the pod has stopped.
+ */
 async function evict(
   { client, clock, recorder }: ControllerContext,
-  { pod, isUnreachable }: { readonly pod: Pod; readonly isUnreachable: boolean },
+  { pod, isUnreachable, force }: { readonly pod: Pod; readonly isUnreachable: boolean; readonly force: boolean },
   signal: AbortSignal,
 ): Promise<void> {
   const message = 'Taint manager: deleting due to NoExecute taint';
@@ -125,9 +153,6 @@ async function evict(
     const text = `Marking for deletion Pod ${keyOf(pod)}`;
     recorder.record(pod, { type: 'Normal', reason: 'TaintManagerEviction', message: text });
   }
-  // Pods on an unreachable node are force-deleted, because the kubelet cannot confirm that they have stopped.
-  // StatefulSet pods are the exception, because two pods with the same identity must never run at once.
-  const force = isUnreachable && controllerOf(pod)?.kind !== 'StatefulSet';
   if (isTerminating(pod) && !force) return;
   // On an unreachable node, raise a grace period of 0 to 1 s. Otherwise the API server would remove the pod
   // immediately, as in a forced deletion.

@@ -218,3 +218,31 @@ t.test("a silent node keeps the pods that can run nowhere else, but a user's tai
   await cluster.pass(2 * stepMs);
   t.same(await remaining(), []);
 });
+
+t.test('a pod with a single-writer claim stays on an unreachable node until the node is out of service', async (t) => {
+  const cluster = await openCluster(t, 2);
+  const { client } = cluster;
+  const modes = { once: 'ReadWriteOnce', pod: 'ReadWriteOncePod', many: 'ReadWriteMany', read: 'ReadOnlyMany' };
+  for (const [name, mode] of Object.entries(modes)) {
+    await client.resource(persistentVolumeClaims).create({
+      apiVersion: 'v1',
+      kind: 'PersistentVolumeClaim',
+      metadata: { namespace: 'default', name },
+      spec: { accessModes: [mode], resources: { requests: { storage: '1Gi' } } },
+    });
+    const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: name } }];
+    await createPod(client, name, { nodeName: 'n2', volumes });
+  }
+  const terminating = async () =>
+    Object.fromEntries(
+      (await cluster.pods()).flatMap((pod) => (pod.spec.nodeName === 'n2' ? [[nameOf(pod), isTerminating(pod)]] : [])),
+    );
+  silence(cluster, 'n2');
+  await cluster.pass(2 * graceMs);
+  t.strictSame(await terminating(), { once: false, pod: true });
+  const { taints = [] } = (await client.resource(nodes).get({ name: 'n2' })).spec;
+  const off = { key: 'node.kubernetes.io/out-of-service', effect: 'NoExecute' };
+  await client.resource(nodes).patch({ name: 'n2' }, mergePatch({ spec: { taints: [...taints, off] } }));
+  await cluster.pass(2 * stepMs);
+  t.strictSame(await terminating(), { once: true, pod: true }, 'the pod garbage collector removes both');
+});
