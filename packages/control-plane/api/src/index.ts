@@ -152,6 +152,7 @@ export {
   listServiceProtections,
 } from './ingress/annotations.ts';
 export { type IngressBlock, findIngressBlocks, isAcmeChallenge } from './ingress/blocks.ts';
+export { explainCloudRestriction } from './ingress/cloud-restrictions.ts';
 export { explainUnservedIngress, findIngressClass, isOwnIngressClass, ownIngresses } from './ingress/classes.ts';
 export { ingressClasses } from './kinds/networking/ingress-class.ts';
 export { runtimeClasses } from './kinds/node/runtime-class.ts';

@@ -102,6 +102,12 @@ t.test("a protection on a Service blocks the Ingresses of the Service's namespac
     blocking traefik.ingress.kubernetes.io/service.middlewares shop-auth@kubernetescrd
     blocking k8s.apisix.apache.org/blocklist-source-range 192.0.2.0/24
     blocking cloud.google.com/backend-config {"default":"iap"}
+    blocking haproxy.org/route-acl src
+    blocking haproxy.org/ssl-redirect true
+    blocking getambassador.io/config authentication
+    blocking nginx.ingress.kubernetes.io/ssl-redirect true
+    blocking konghq.com/invented-tomorrow x
+    harmless service.beta.kubernetes.io/aws-load-balancer-type nlb
     harmless haproxy.org/allow-list 0.0.0.0/0,::/0
     harmless konghq.com/protocol http
     harmless traefik.ingress.kubernetes.io/service.sticky.cookie true

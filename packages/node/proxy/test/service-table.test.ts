@@ -444,3 +444,17 @@ t.test(
     t.strictSame(rangesWith(['10.1.0.0/16']), ['10.1.0.0/16']);
   },
 );
+
+t.test("a Service that asks for a cloud's internal load balancer is exposed only at loopback addresses", async (t) => {
+  const hostsWith = (scheme: string) => {
+    const web = service('web', { type: 'LoadBalancer', ports: [{ port: 80, nodePort: 30_080 }] });
+    const annotations = { 'service.beta.kubernetes.io/aws-load-balancer-scheme': scheme };
+    const status = { loadBalancer: { ingress: [{ ip: '203.0.113.8' }] } };
+    const services = [{ ...web, metadata: { ...web.metadata, annotations }, status }];
+    return [
+      ...serviceTable({ services, slices: [], pods: [], nodePortAddresses: ['127.0.0.1', '203.0.113.7'] }).keys(),
+    ].sort();
+  };
+  t.strictSame(hostsWith('internal'), ['TCP 127.0.0.1:30080']);
+  t.strictSame(hostsWith('internet-facing'), ['TCP 127.0.0.1:30080', 'TCP 203.0.113.7:30080', 'TCP 203.0.113.8:80']);
+});

@@ -6,11 +6,9 @@
 import type { Annotation } from '../metadata-keys.ts';
 import type { Ingress, Service } from '../object.ts';
 
-/**
- * Lists the full names of unsupported annotations without which Flotilla's ingress controller may serve the Ingress.
- */
+/** Lists the full names of unsupported annotations without which Flotilla may serve the Ingress or the Service. */
 export const waiverAnnotation = 'flotilla.dev/ignore-annotations' satisfies Annotation<{
-  on: 'Ingress';
+  on: 'Ingress' | 'Service';
   value: 'list';
   writer: 'tenant';
   isPublic: true;
@@ -69,12 +67,6 @@ const protectionNames = /^(?:auth-(?:type|url|tls-secret)|(?:white|allow|deny|bl
 /** The names whose protection other controllers apply to a whole host, whichever Ingress defines a path of it. */
 const hostWideNames =
   /^(?:auth-tls-|server-snippets?$|ssl-(?:ciphers|passthrough)$|client-ca$|mutual-authentication$|router\.tls\.options$)/u;
-/**
- * The words in a name that ask for a protection on a Service. Other names count as harmless there, because a Service's
- * annotations mostly concern load balancers.
- */
-const serviceProtectionWords =
-  /\b(?:o?auth\w*|oidc|jwt|waf|plugins?|middlewares?|snippets?|config-backend|(?:white|allow|deny|black|block)-?list)\b/u;
 /** Google's BackendConfig may hold a login or a firewall policy. */
 const serviceProtectionKeys = /^(?:beta\.)?cloud\.google\.com\/backend-config$/u;
 
@@ -95,7 +87,9 @@ const harmless: readonly (readonly [RegExp, (value: string) => boolean])[] = [
     (value) => value === 'false',
   ],
   [/^ingress\.allow-http$/u, (value) => value === 'true'],
-  [/^backend-protocol$/u, (value) => value.toUpperCase() === 'HTTP'],
+  [/^(?:backend-protocol|protocol|service\.serversscheme)$/u, (value) => value.toUpperCase() === 'HTTP'],
+  // Health checks and sticky sessions choose among the backends, and keep no client out.
+  [/^(?:healthcheck-(?:path|port|protocol|interval-seconds)|service\.sticky\.cookie(?:\.name)?)$/u, always],
   // `web` is Traefik's public entry point for plain HTTP. Without it, the list keeps some clients out.
   [/^router\.entrypoints$/u, (value) => listOf(value).includes('web')],
 ];
@@ -117,18 +111,20 @@ function isOfOtherController(written: string): boolean {
 const isHarmless = (key: string, value = ''): boolean =>
   harmless.some(([name, accepts]) => name.test(nameOf(key)) && accepts(value));
 
-export const waiversOf = ({ metadata }: Ingress): ReadonlySet<string> =>
+export const waiversOf = ({ metadata }: Ingress | Service): ReadonlySet<string> =>
   new Set(listOf(metadata.annotations?.[waiverAnnotation] ?? ''));
 
 /** Returns true if other controllers apply the annotation with this key to a whole host. */
 export const isHostWide = (key: string): boolean => hostWideNames.test(nameOf(key));
 
-/** Returns the names of a Service's annotations from which other ingress controllers take a protection. */
-export function listServiceProtections({ metadata: { annotations = {} } }: Service): readonly string[] {
+/** Returns the names of a Service's annotations from which other ingress controllers may take a protection. */
+export function listServiceProtections(service: Service): readonly string[] {
+  const { annotations = {} } = service.metadata;
+  const waived = waiversOf(service);
   return Object.keys(annotations).filter(
     (key) =>
-      serviceProtectionKeys.test(key) ||
-      (serviceProtectionWords.test(nameOf(key)) && isOfOtherController(key) && !isHarmless(key, annotations[key])),
+      !waived.has(key) &&
+      (serviceProtectionKeys.test(key) || (isOfOtherController(key) && !isHarmless(key, annotations[key]))),
   );
 }
 

@@ -13,6 +13,7 @@ import {
   type coreV1,
   deepEqual,
   endpointSlices,
+  explainCloudRestriction,
   findCondition,
   internalAddressOf,
   isTerminating,
@@ -22,7 +23,7 @@ import {
   services,
 } from '@flotilla/api';
 import { keyOf, nameKey } from '@flotilla/api-client';
-import { errorMessageOf } from '@flotilla/base';
+import { errorMessageOf, isLoopbackAddress } from '@flotilla/base';
 import type { Index } from '../caches/caches.ts';
 import type { LoadBalancers } from '../cloud/provider.ts';
 import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
@@ -36,9 +37,6 @@ const retryMs = 10_000;
 const everyBalancer = '*';
 const settingsKey = nameKey(addressSettings);
 const excludedLabel = 'node.kubernetes.io/exclude-from-external-load-balancers';
-/** Matches the annotations, as `key=value`, with which a Service asks a cloud to keep clients out. */
-const cloudRestriction =
-  /(?:load-?balancer-internal|internal-load-balancer|disable-public-network)=(?!false$)|load-balancer-(?:type|scheme)=internal$|(?:security-groups|firewall-(?:acl|id)|(?:allow|deny)-rules|allowed-ip-ranges)=/iu;
 const byType: Index<Service> = { name: 'type', valuesOf: ({ spec }) => [spec.type ?? ''] };
 const byService: Index<EndpointSlice> = {
   name: 'load balancer',
@@ -85,24 +83,15 @@ export const loadBalancerController: ControllerDefinition = {
       // The status need not be cleared here, because the API server clears it when a Service's type changes.
       if (!service || !needsBalancer(service)) return await balancers.remove(key, signal);
       if (isSwitchedOff()) return await withdraw(context, balancers, service, signal);
-      warnAboutCloudRestrictions(context, service);
       const isEnsured = await ensure(context, balancers, service, signal);
       return isEnsured && balancers.needsResync?.(service) !== true ? undefined : { requeueAfterMs: retryMs };
     };
   },
 };
 
-function warnAboutCloudRestrictions({ recorder }: ControllerContext, service: Service): void {
-  const annotations = Object.entries(service.metadata.annotations ?? {});
-  const [key] = annotations.find((pair) => cloudRestriction.test(pair.join('='))) ?? [];
-  if (key === undefined) return;
-  const message = `${key} keeps no client out, because this is not that cloud's load balancer: set spec.loadBalancerSourceRanges`;
-  recorder.record(service, { type: 'Warning', reason: 'AnnotationsIgnored', message });
-}
-
 /**
  * Creates or updates the Service's load balancer and writes its addresses to the status.
- * @returns false if the provider failed, in which case a Warning Event gives the reason
+ * @returns false if the provider failed or the Service must not be exposed, in which case a Warning Event gives the reason
  */
 async function ensure(
   { caches, client, recorder }: ControllerContext,
@@ -111,11 +100,19 @@ async function ensure(
   signal: AbortSignal,
 ): Promise<boolean> {
   const backends = caches.of(nodes).list().filter(isBackend);
-  const ingress = await balancers.ensure(service, backends, signal).catch((error: unknown) => {
+  const warn = (message: string): void =>
+    recorder.record(service, { type: 'Warning', reason: 'SyncLoadBalancerFailed', message });
+  let ingress = await balancers.ensure(service, backends, signal).catch((error: unknown) => {
     signal.throwIfAborted();
-    recorder.record(service, { type: 'Warning', reason: 'SyncLoadBalancerFailed', message: errorMessageOf(error) });
+    warn(errorMessageOf(error));
   });
-  const next = ingress ?? withoutDroppedPorts(service);
+  let next = ingress ?? withoutDroppedPorts(service);
+  const restriction = explainCloudRestriction(service);
+  if (restriction !== undefined && !next.every(({ ip = '' }) => isLoopbackAddress(ip))) {
+    await balancers.remove(keyOf(service), signal);
+    warn(restriction);
+    [ingress, next] = [undefined, []];
+  }
   if (deepEqual(next, service.status?.loadBalancer?.ingress ?? [])) return ingress !== undefined;
   const status = { ...service.status, loadBalancer: { ingress: next } };
   await client.resource(services).updateStatus({ ...service, status }, { signal });

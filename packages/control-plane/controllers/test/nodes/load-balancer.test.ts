@@ -257,23 +257,35 @@ t.test(
   },
 );
 
-t.test("a Service that asks for a cloud's internal load balancer gets a warning", async (t) => {
-  const cluster = await startCluster();
-  t.teardown(() => cluster.close());
-  await cluster.startControllers({ cloud: localCloud('127.12.0.0/16') });
-  for (const [name, key, value] of [
-    ['aws', 'service.beta.kubernetes.io/aws-load-balancer-internal', 'true'],
-    ['gke', 'networking.gke.io/load-balancer-type', 'Internal'],
-    ['public', 'service.beta.kubernetes.io/azure-load-balancer-internal', 'false'],
+t.test("a Service that asks for a cloud's internal load balancer gets no address but a loopback one", async (t) => {
+  const aws = 'service.beta.kubernetes.io/aws-load-balancer-internal';
+  const cases = {
+    aws: [{ [aws]: 'true' }],
+    gke: [{ 'networking.gke.io/load-balancer-type': 'Internal' }],
+    everybody: [{ [aws]: 'true' }, ['0.0.0.0/0']],
+    limited: [{ [aws]: 'true' }, ['10.0.0.0/8']],
+    waived: [{ [aws]: 'true', 'flotilla.dev/ignore-annotations': aws }],
+    public: [{ [aws]: 'false' }],
+  } as const;
+  for (const [range, pending] of [
+    ['203.0.113.0/24', ['aws', 'everybody', 'gke']],
+    ['127.12.0.0/16', []],
   ] as const) {
-    await create(cluster, name);
-    const patch = {
-      type: 'application/merge-patch+json',
-      body: { metadata: { annotations: { [key]: value } } },
-    } as const;
-    await cluster.client.resource(services).patch({ namespace: 'default', name }, patch);
+    const cluster = await startCluster();
+    t.teardown(() => cluster.close());
+    await cluster.startControllers({ cloud: localCloud(range) });
+    for (const [name, [annotations, loadBalancerSourceRanges]] of Object.entries(cases)) {
+      await create(cluster, name);
+      await cluster.run(100);
+      const body = { metadata: { annotations }, spec: { loadBalancerSourceRanges } };
+      await cluster.client
+        .resource(services)
+        .patch({ namespace: 'default', name }, { type: 'application/merge-patch+json', body });
+    }
+    await cluster.run(1000);
+    const unserved = Object.entries(await addresses(cluster)).flatMap(([name, ip]) => (ip === undefined ? name : []));
+    t.strictSame(unserved.sort(), pending, range);
+    const warnings = (await cluster.client.resource(events).list()).items.filter(({ type }) => type === 'Warning');
+    t.strictSame(new Set(warnings.map(({ involvedObject }) => involvedObject.name)), new Set(pending));
   }
-  await cluster.run(1000);
-  const warnings = (await cluster.client.resource(events).list()).items.filter(({ type }) => type === 'Warning');
-  t.strictSame(new Set(warnings.map(({ involvedObject }) => involvedObject.name)), new Set(['aws', 'gke']));
 });

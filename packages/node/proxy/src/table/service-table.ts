@@ -16,12 +16,13 @@ import {
   type ServicePort,
   type coreV1,
   dockerServiceOptionsOf,
+  explainCloudRestriction,
   hasNodePorts,
   isUnproxiedApiService,
   portEndpoints,
   sourceRangesOf,
 } from '@flotilla/api';
-import { type IpFamily, ipFamilyOf, memoizedWeakly, shortIpv6 } from '@flotilla/base';
+import { type IpFamily, ipFamilyOf, isLoopbackAddress, memoizedWeakly, shortIpv6 } from '@flotilla/base';
 import { servedExternalIps, subsetSlices } from './endpoint-subset.ts';
 import { type HostAddresses, hostPortRoutes, nodeNetworkRoutes } from './host-ports.ts';
 import { type Endpoint, type Protocol, type Route, type RouteTable, endpointKey, routeKey } from './route.ts';
@@ -231,9 +232,11 @@ function routesOf(
     const own = ipFamilyOf(host);
     return family === (clusterAddresses || families.includes(own) ? own : families[0]);
   };
+  const isRestricted = explainCloudRestriction(service) !== undefined;
+  const isExposedAt = (host: string): boolean => isServed(host) && (!isRestricted || isLoopbackAddress(host));
   const placesWith = (further: readonly string[] = []) => [
-    ...nodePortAddresses.filter(isServed).map((host) => ({ host })),
-    ...further.filter(isServed).map((host) => ({ host, isAtFurtherAddress: true })),
+    ...nodePortAddresses.filter(isExposedAt).map((host) => ({ host })),
+    ...further.filter(isExposedAt).map((host) => ({ host, isAtFurtherAddress: true })),
   ];
   const routes: Route[] = [];
   if (clusterAddresses) {
@@ -257,7 +260,7 @@ function routesOf(
   for (const entry of status?.loadBalancer?.ingress ?? []) {
     const { ip, ipMode } = entry;
     // A load balancer with `ipMode: Proxy` needs no route, because it reaches the Service through its node ports.
-    if (ip === undefined || ipMode === 'Proxy' || !isServed(ip)) continue;
+    if (ip === undefined || ipMode === 'Proxy' || !isExposedAt(ip)) continue;
     // When several LoadBalancer Services share an address, the status of each lists the ports assigned to it. Other
     // ports are skipped.
     if (entry.ports?.length && !listedPorts(entry).has(`${port.port}/${common.protocol}`)) continue;
