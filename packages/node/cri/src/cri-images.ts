@@ -98,6 +98,8 @@ export interface FilesystemUsage {
 }
 
 export interface ImageService {
+  /** The directory of an image store that several nodes may share. This is our addition to CRI. */
+  readonly sharedDirectory?: string;
   listImages(request: { readonly filter?: { readonly image?: ImageSpec } }): Promise<{
     readonly images: readonly Image[];
   }>;

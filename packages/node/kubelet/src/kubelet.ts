@@ -327,6 +327,7 @@ function directoriesOf(options: KubeletOptions) {
     podsDirectory: podsDirectoryIn(dataDirectory),
     logsDirectory: join(nodeDirectories.log, 'pods'),
     replicasDirectory: join(dataDirectory, 'replicas'),
+    pullRecordsDirectory: join(options.runtime.images?.sharedDirectory ?? dataDirectory, 'pull-records'),
     provisionedDirectory: volumeDirectory ?? sharedVolumeDirectory,
     // Nodes that share a volume directory run on the same machine, so they must allocate uid and gid ranges from one
     // shared directory.

@@ -17,6 +17,7 @@ import { createPause } from './docker/pause.ts';
 import { createRuntimeConfigs } from './container/config/runtime-configs.ts';
 import { createServiceCache } from './container/config/service-variables.ts';
 import { containerStarter, sandboxStarter } from './container/container-starter.ts';
+import { openPullRecords } from './container/pull-records.ts';
 import { createPolicyGate } from './container/policy-gate.ts';
 import { createContainerStops, type ContainerStops } from './container/container-stops.ts';
 import { withHostPrograms } from './container/host-programs.ts';
@@ -65,6 +66,7 @@ export interface PodManagerOptions {
   readonly nodeDirectories: NodeDirectories;
   readonly localMounts: LocalMounts;
   readonly replicasDirectory: string;
+  readonly pullRecordsDirectory: string;
   readonly formerLayers?: FormerLayers | undefined;
   readonly userRangesDirectory: string;
   readonly provisionedDirectory: string | undefined;
@@ -220,6 +222,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
   const { ownUser, userNamespaceProblem } = nodeRuntime;
   const { directories, services, configWatches, configs, targets, runHook, createStops } = shared;
   const ignoredAnnotations = images ? [] : [dockerAnnotation];
+  const pullRecords = images && openPullRecords(options.pullRecordsDirectory, images);
   const awaitPolicies = createPolicyGate(options.policiesLoadedFile, clock);
   const startSandbox = sandboxStarter({ ...options, runtime, configs, awaitPolicies });
   const hostPrograms = { runtime: nodeRuntime, imageFallback: options.imageFallback, client, recordEvent };
@@ -256,6 +259,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
     const resizer = createResizer(pod, { runtime, stats, rejectionOf: admission.admitResize });
     const puller = createImagePuller({
       images,
+      pullRecords,
       sharedImages: options.sharedImages,
       client,
       targets,

@@ -105,6 +105,7 @@ interface ServiceParts {
 function createService(library: ImageLibrary, { unpack, clock }: ServiceParts): ImageService {
   /* eslint-disable typescript/require-await */
   return {
+    sharedDirectory: library.store.directory,
     async listImages({ filter }) {
       if (!filter?.image) return { images: library.list() };
       const found = library.find(filter.image.image);

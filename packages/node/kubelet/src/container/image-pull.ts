@@ -11,6 +11,7 @@ import {
   parseDockerConfig,
   parseImageName,
 } from '@flotilla/oci';
+import type { PullRecords } from './pull-records.ts';
 import type { SharedImages } from './shared-images.ts';
 import type { Waiting } from '../status/container-statuses.ts';
 import type { TargetChecks } from '../pod/chosen-targets.ts';
@@ -41,6 +42,8 @@ export interface ImagePuller {
 export interface ImagePullerOptions {
   /** The runtime's image service. Undefined for a runtime without images. */
   readonly images: ImageService | undefined;
+  /** Undefined for a runtime without images. */
+  readonly pullRecords: PullRecords | undefined;
   /** Looks up the images that are shared through the API server. Undefined if the cluster shares no images. */
   readonly sharedImages: SharedImages | undefined;
   /** The API client, which is used to read the pod's `imagePullSecrets`. */
@@ -79,7 +82,7 @@ const noImages =
   'with `images.fallback` (kubelet: --image-fallback) to do so for every image';
 
 export function createImagePuller(options: ImagePullerOptions): ImagePuller {
-  const { images, sharedImages, recordEvent, clock } = options;
+  const { images, pullRecords, sharedImages, recordEvent, clock } = options;
   /**
    * The last failed pull of each image, keyed by namespace and image name. An image that is shared through the API
    * server is keyed by its digest instead of its name. The next pull of that image is delayed by `delayMs`.
@@ -98,9 +101,10 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
     const { pod, container } = request;
     recordEvent(pod, { type: 'Normal', reason: 'Pulling', message: `Pulling image "${container.image}"` });
     const startedAtMs = clock.monotonicMs();
-    const imageRef = await pullWith(options, service, request);
+    const { imageRef, secret } = await pullWith(options, service, request);
     const seconds = ((clock.monotonicMs() - startedAtMs) / 1000).toFixed(3);
     const { image } = await service.imageStatus({ image: { image: imageRef }, verbose: needsDockerSettings(pod) });
+    if (!request.shared) await pullRecords?.record(container.image ?? '', image?.id ?? imageRef, secret);
     const size = image ? ` Image size: ${image.size} bytes.` : '';
     const message = `Successfully pulled image "${container.image}" in ${seconds}s (${seconds}s including waiting).${size}`;
     recordEvent(pod, { type: 'Normal', reason: 'Pulled', message });
@@ -150,6 +154,12 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
         const message = errorMessageOf(error);
         const event = { type: 'Warning', reason: 'InspectFailed', message } as const;
         return fail(request, { reason, message }, event);
+      }
+      // A pod that has not shown its right to a private image is treated as if the node lacked that image.
+      if (present && !shared && policy !== 'Always' && pullRecords) {
+        const readCredentials = async () =>
+          credentialsFor(parseImageName(image), await readPullSecrets(options, request.pod, request.signal));
+        if (!(await pullRecords.allows(image, present, readCredentials))) present = undefined;
       }
       // An image that is shared through the API server ignores the pull policy, as if it had been loaded on every node.
       // It is pulled only if the node lacks that exact image.
@@ -236,18 +246,26 @@ async function readPullSecrets(
   return found;
 }
 
-/** Pulls an image and returns its reference. It tries each matching credential until the registry accepts one. */
-async function pullWith(options: ImagePullerOptions, service: ImageService, request: PullRequest): Promise<string> {
+interface Pulled {
+  readonly imageRef: string;
+  /** The credential that the registry accepted, if it came from one of the pod's Secrets. */
+  readonly secret?: AuthConfig | undefined;
+}
+
+/** Pulls an image. It tries each matching credential until the registry accepts one. */
+async function pullWith(options: ImagePullerOptions, service: ImageService, request: PullRequest): Promise<Pulled> {
   const { sharedImages } = options;
   const { container, sandboxConfig, signal } = request;
   const image = { image: container.image ?? '' };
   if (request.shared && sharedImages) {
     const shared = { digest: request.shared.digest, servers: await sharedImages.servers() };
-    return (await service.pullImage({ image, shared }, { signal })).image_ref;
+    return { imageRef: (await service.pullImage({ image, shared }, { signal })).image_ref };
   }
   const secrets = await readPullSecrets(options, request.pod, signal);
   const found = credentialsFor(parseImageName(image.image), [...secrets, ownCredentials()]);
   const credentials: readonly (AuthConfig | undefined)[] = found.length > 0 ? found : [undefined];
+  const ofSecrets = credentialsFor(parseImageName(image.image), secrets);
+  if (ofSecrets.length > 0) await options.pullRecords?.restrict(image.image);
   const check = await options.targets.forPulls(request.pod, signal);
   let failure: unknown;
   for (const auth of credentials) {
@@ -256,7 +274,7 @@ async function pullWith(options: ImagePullerOptions, service: ImageService, requ
         { image, sandbox_config: sandboxConfig, ...(auth && { auth }), ...(check && { check }) },
         { signal },
       );
-      return pulled.image_ref;
+      return { imageRef: pulled.image_ref, secret: ofSecrets.find((one) => one === auth) };
     } catch (error) {
       failure = auth ? withoutCredentials(error, auth) : error;
       if (signal.aborted || errorCodeOf(error) !== 'IMAGE_PULL_FAILED') break;

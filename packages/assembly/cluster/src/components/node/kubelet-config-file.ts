@@ -54,7 +54,7 @@ const restrictingFields = new Map<string, readonly unknown[]>([
   ['authentication.webhook.enabled', [true]],
   ['enableDebuggingHandlers', [true]],
   ['enableServer', [true]],
-  ['imagePullCredentialsVerificationPolicy', ['NeverVerify']],
+  ['imagePullCredentialsVerificationPolicy', ['NeverVerify', 'NeverVerifyPreloadedImages']],
   ['tlsCipherSuites', []],
   ['tlsMinVersion', ['VersionTLS10', 'VersionTLS11', 'VersionTLS12']],
 ]);
