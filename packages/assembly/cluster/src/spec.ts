@@ -189,6 +189,8 @@ export interface NetworkSpec {
   readonly workerPodCidrs?: readonly string[];
   /** The CIDR from which Services of type LoadBalancer get their addresses. Absent if they get no dedicated address. */
   readonly loadBalancerCidr?: string;
+  /** Whether pods start even if their NetworkPolicies can't be enforced. Default: false. */
+  readonly allowsUnenforcedPolicies?: boolean;
 }
 
 export interface PkiSpec {

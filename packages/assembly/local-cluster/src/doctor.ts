@@ -183,7 +183,8 @@ async function networkFindings(namespaces: OwnedNamespaces | undefined): Promise
 }
 
 async function nftables(namespaces: OwnedNamespaces | undefined): Promise<Finding> {
-  const cost = 'Pods reach nothing outside the cluster, NetworkPolicies are not enforced, and Services are slower.';
+  const cost =
+    'Pods reach nothing outside the cluster, pods with a NetworkPolicy do not start, and Services are slower.';
   if (!isInstalled('nft')) return findingOfLack('not installed', cost, [install('nftables')]);
   if (!namespaces) return untried;
   try {

@@ -91,7 +91,7 @@ scheduler: 2
       'test.yaml:5: store.members[1].port is not known here; known are name, clientPort, peerPort',
       'test.yaml:6: apiServers must be a list of 1 to 16 entries, or their number',
       'test.yaml:8: network.podRange must be an IPv4 range such as 10.50.0.0/16, not "10.0.0.0"',
-      'test.yaml:9: scheduler is not known here; known are name, processes, restart, ports, apiLoadBalancer, store, apiServers, apiServerFlags, admissionConfig, schedulerConfig, initialObjects, manifests, schedulers, controllers, dns, kubelets, metricsPorts, runtime, dualStack, images, electionTtlSeconds, nodes, network',
+      'test.yaml:9: scheduler is not known here; known are name, processes, restart, ports, apiLoadBalancer, store, apiServers, apiServerFlags, admissionConfig, schedulerConfig, initialObjects, manifests, schedulers, controllers, dns, kubelets, metricsPorts, runtime, dualStack, allowUnenforcedNetworkPolicies, images, electionTtlSeconds, nodes, network',
     ]);
     t.end();
   },

@@ -167,7 +167,7 @@ void t.test(
 
 const lack = (found: unknown, cost: string, ...remedy: unknown[]) => ({ found, lack: { cost, remedy } });
 const [noNft, noPing] = [
-  'Pods reach nothing outside the cluster, NetworkPolicies are not enforced, and Services are slower.',
+  'Pods reach nothing outside the cluster, pods with a NetworkPolicy do not start, and Services are slower.',
   "Egress goes through a built-in proxy, so pods can't ping hosts outside the cluster.",
 ];
 const noImages =

@@ -48,6 +48,11 @@ export const proxyOptions = {
     placeholder: 'FILE',
     help: 'Create this file once the NetworkPolicies are loaded, for the kubelet to wait for (default: none)',
   },
+  'allow-unenforced-network-policies': {
+    kind: 'boolean',
+    default: false,
+    help: "With --policies-loaded-file: let pods start even if their NetworkPolicies can't be enforced",
+  },
   'cluster-only': {
     kind: 'boolean',
     default: false,

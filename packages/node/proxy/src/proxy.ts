@@ -31,7 +31,7 @@ import { type HealthCheck, createHealthServers, healthChecks } from './health-ch
 import { proxyMetrics } from './metrics.ts';
 import { nftablesDataplane, nftablesProblem, usableFamilies } from './nftables/dataplane.ts';
 import type { ProxyMode } from './options.ts';
-import { keepPolicies } from './policy/policies.ts';
+import { type PoliciesOptions, keepPolicies } from './policy/policies.ts';
 import { type PortClaim, createPortClashes } from './port-clashes.ts';
 import { keepServedStatus } from './served-status.ts';
 import { type RouteTable, routeKey } from './table/route.ts';
@@ -91,8 +91,11 @@ export interface ProxyOptions {
    * problem is resolved.
    */
   readonly onRulesProblem?: ((problem: string | undefined) => void) | undefined;
-  /** Called once, after the first attempt to sync the nftables rules with the NetworkPolicies. */
-  readonly onPoliciesLoaded?: (() => void) | undefined;
+  /**
+   * Called after the first attempt to sync the nftables rules with the NetworkPolicies, and whenever the policies that
+   * can't be enforced change.
+   */
+  readonly onPoliciesLoaded?: PoliciesOptions['onLoaded'];
   /** The registry in which the proxy records its metrics. Default: no metrics are recorded. */
   readonly metrics?: Metrics | undefined;
   readonly logger: Logger;

@@ -1,4 +1,5 @@
 /** Plans the components of a worker (the kubelet and the proxy), and the simulated nodes that can replace workers. */
+import { join } from 'node:path';
 import type { dns } from '../components/node/dns.ts';
 import type { ingress } from '../components/node/ingress.ts';
 import type { kubelet } from '../components/node/kubelet.ts';
@@ -57,6 +58,7 @@ export function planKubelet(input: PlanInput): readonly Planned<PlannedKubeletOp
     port: worker.kubeletPort,
     'node-ip': dualStack(address, worker.ipv6?.nodeAddress),
     'pod-cidr': worker.podCidr && dualStack(worker.podCidr, worker.ipv6?.podCidr),
+    ...policyGateOptions(input),
     'image-fallback': spec.images?.fallback === true,
     registries: spec.images?.registries,
     'client-ca-file': clusterCertificateFiles(input, 'ca').certificate,
@@ -65,6 +67,13 @@ export function planKubelet(input: PlanInput): readonly Planned<PlannedKubeletOp
   };
   const stopGraceMs = apiClient.stopGraceMs + shutdownGraceSeconds * 1_000;
   return [{ ...apiClient, name, options, serves: `${address}:${worker.kubeletPort}`, stopGraceMs }];
+}
+
+/** Makes the kubelet wait for the proxy's NetworkPolicies, if its pods have a network that Flotilla isolates. */
+function policyGateOptions({ spec, state, machine }: PlanInput): { readonly 'policies-loaded-file'?: string } {
+  return spec.runtime?.type === 'sandbox'
+    ? { 'policies-loaded-file': join(state.node(machine.name), 'policies-loaded') }
+    : {};
 }
 
 export function planProxy(input: PlanInput): readonly Planned<PlannedProxyOptions>[] {
@@ -79,6 +88,8 @@ export function planProxy(input: PlanInput): readonly Planned<PlannedProxyOption
     // NAT.
     'proxy-mode': spec.runtime?.type === 'process' ? 'userspace' : 'auto',
     'cluster-only': spec.runtime?.type === 'process',
+    ...policyGateOptions(input),
+    ...(spec.network.allowsUnenforcedPolicies === true && { 'allow-unenforced-network-policies': true }),
     ...monitoringOptions(input, { name: `${name}-proxy`, address }),
   };
   return [{ ...apiClient, name: `${name}-proxy`, options }];

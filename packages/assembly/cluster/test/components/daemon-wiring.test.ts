@@ -143,7 +143,8 @@ void t.test('a proxy honors its flags, and reports problems on its Node only in 
   hasFields(t, options('client'), { transport: 'auto', fieldManager: 'kube-proxy' });
   hasFields(t, options('suspects'), { isEnabled: true, nodeName: 'n', client: 'client' });
   hasFields(t, options('report'), { nodeName: 'n', annotation: networkReport.proxy });
-  t.strictSame([readFileSync(marker, 'utf8'), closed.splice(0).slice(-2)], ['', ['proxy', 'report']]);
+  t.hasStrict(JSON.parse(readFileSync(marker, 'utf8')), { writer: { pid: process.pid }, policies: [] });
+  t.strictSame(closed.splice(0).slice(-2), ['proxy', 'report']);
   await t.rejects(run('--proxy-mode=nftables', refuse), /refused/);
   t.strictSame(closed, ['report']);
 });

@@ -148,6 +148,7 @@ export const clusterConfigSchema = mapping({
   /** The container runtime. `auto` uses `sandbox` if a trial pod starts with it, and `process` otherwise. */
   runtime: withDefault(oneOf(['auto', 'sandbox', 'process']), 'auto'),
   dualStack: withDefault(boolean, false),
+  allowUnenforcedNetworkPolicies: withDefault(boolean, false),
   images: withDefault(
     mapping({
       /** If true, a container whose image is unavailable runs the host program named in its `command`. */

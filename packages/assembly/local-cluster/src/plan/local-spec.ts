@@ -91,7 +91,10 @@ export function localSpec(config: ClusterConfig, options: LocalSpecOptions): Loc
     grpcEngine,
     runtime: { ...runtime, keepPods },
     images: { fallback: images.fallback, registries: images.registries },
-    network: networkSpec(ranges, sandbox),
+    network: {
+      ...networkSpec(ranges, sandbox),
+      ...(config.allowUnenforcedNetworkPolicies && { allowsUnenforcedPolicies: true }),
+    },
     sandbox,
     localhost: localhostSpec(config, ranges),
     metricsPorts: config.metricsPorts,

@@ -22,7 +22,11 @@ import type { ContainerStops } from './container-stops.ts';
 import { type ImagePuller, ensureVolumeImages } from './image-pull.ts';
 
 /** Starts a pod's sandbox. On failure, it records an Event and resolves to undefined. */
-export type StartSandbox = (pod: Pod, attempt: number, signal: AbortSignal) => Promise<SandboxView | undefined>;
+export type StartSandbox = (
+  pod: Pod,
+  attempt: number,
+  signal: AbortSignal,
+) => Promise<SandboxView | { readonly retry: Waiting } | undefined>;
 
 export interface SandboxStarterOptions {
   readonly runtime: RuntimeService;
@@ -54,7 +58,8 @@ export function sandboxStarter(options: SandboxStarterOptions): StartSandbox {
     } catch (error) {
       const message = `Failed to create pod sandbox: ${errorMessageOf(error)}`;
       recordEvent(pod, { type: 'Warning', reason: 'FailedCreatePodSandBox', message });
-      return undefined;
+      if (errorCodeOf(error) !== 'POLICY_NOT_ENFORCED') return undefined;
+      return { retry: { reason: 'NetworkPolicyNotEnforced', message: errorMessageOf(error) } };
     }
   };
 }

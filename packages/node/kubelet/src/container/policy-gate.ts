@@ -1,10 +1,24 @@
 /**
  * Delays the start of pods until the node's proxy has loaded the NetworkPolicies. After a boot the kernel has no rules,
- * so a pod that started earlier would not be restricted by its NetworkPolicies.
+ * so a pod that started earlier would not be restricted by its NetworkPolicies. If the proxy can't load them, only the
+ * pods that they select wait. Running pods are never stopped.
  */
-import { existsSync } from 'node:fs';
-import type { Pod } from '@flotilla/api';
-import { type Clock, OperatingError, sleep } from '@flotilla/base';
+import { type LabelSelector, type Pod, compileLabelSelector, matchesLabels } from '@flotilla/api';
+import { type Clock, OperatingError, isRecord, sleep } from '@flotilla/base';
+import { type ProcessIdentity, isRunning, readJson } from '@flotilla/linux';
+
+/** The content of the file that the proxy writes. */
+export interface PolicyReport {
+  /** The proxy's process. The report of a process that has ended says nothing about the present rules. */
+  readonly writer: ProcessIdentity;
+  readonly problem?: string | undefined;
+  /** The NetworkPolicies that are not enforced because of the problem. */
+  readonly policies: readonly {
+    readonly namespace?: string | undefined;
+    readonly name: string;
+    readonly podSelector?: LabelSelector | undefined;
+  }[];
+}
 
 const pollMs = 100;
 /**
@@ -13,16 +27,22 @@ const pollMs = 100;
  */
 const timeoutMs = 30_000;
 
+const isCurrent = (value: unknown): value is PolicyReport =>
+  isRecord(value) && isRecord(value['writer']) && isRunning(value['writer'] as unknown as ProcessIdentity);
+
 /**
  * Returns a function that resolves once a pod's sandbox may start. That function rejects with `POLICIES_NOT_LOADED`
- * after `timeoutMs`, and with the signal's reason if the signal is aborted.
+ * after `timeoutMs`, with `POLICY_NOT_ENFORCED` if a policy of the pod can't be loaded, and with the signal's reason if
+ * the signal is aborted.
  * @param file the file that the proxy creates when it has loaded the policies. If undefined, pods never wait.
  */
 export function createPolicyGate(file: string | undefined, clock: Clock) {
   return async (pod: Pod, signal: AbortSignal): Promise<void> => {
     if (file === undefined || pod.spec.hostNetwork === true) return;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
-    while (!existsSync(file)) {
+    for (;;) {
+      const report = readJson(file, isCurrent);
+      if (report) return checkEnforced(pod, report);
       if (clock.monotonicMs() > deadlineMs) {
         const message = "the node's proxy has not loaded the NetworkPolicies yet; if this lasts, read the agent's log";
         throw new OperatingError('POLICIES_NOT_LOADED', message);
@@ -31,4 +51,16 @@ export function createPolicyGate(file: string | undefined, clock: Clock) {
       signal.throwIfAborted();
     }
   };
+}
+
+function checkEnforced({ metadata }: Pod, { problem, policies }: PolicyReport): void {
+  const policy = policies.find(
+    ({ namespace, podSelector = {} }) =>
+      namespace === metadata.namespace && matchesLabels(compileLabelSelector(podSelector), metadata.labels),
+  );
+  if (!policy) return;
+  throw new OperatingError(
+    'POLICY_NOT_ENFORCED',
+    `the node can't enforce the NetworkPolicy ${policy.name}: ${problem}. Install nftables with its kernel modules, and restart Flotilla; or, to run a local cluster's pods without isolation, set allowUnenforcedNetworkPolicies: true in its config`,
+  );
 }

@@ -124,6 +124,10 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
     const ready = readySandbox(view);
     const sandbox = ready ?? (await startSandbox(pod, plan.newSandbox ?? 0, signal));
     if (!sandbox) return true;
+    if ('retry' in sandbox) {
+      for (const { container } of plan.starts) waiting.set(container.name, sandbox.retry);
+      return true;
+    }
     // Report the pod IP before starting containers: NetworkPolicies block the IP until it appears in the pod's status,
     // and a postStart hook may need the network.
     if (!ready) await reportStatus();

@@ -30,6 +30,7 @@ import { type CompiledPolicies, compilePolicies, namespaceSizeMax } from './comp
 import { podAddresses } from './pod-index.ts';
 import { createPolicyLoader } from './policy-loader.ts';
 import { createPolicyTable, createSourceTable } from './policy-table.ts';
+import { type UnenforcedPolicies, selectRestrictingPolicies } from './unenforced.ts';
 import { type Vacated, trackVacatedAddresses } from './vacated-addresses.ts';
 
 export interface PoliciesOptions {
@@ -42,10 +43,10 @@ export interface PoliciesOptions {
   /** The reason why this node cannot enforce NetworkPolicies, or undefined if it can. */
   readonly problem: string | undefined;
   /**
-   * Called once, after the first attempt to write the nftables rules that is made while the node's pod CIDRs are known.
-   * If the initial list shows that there is no NetworkPolicy, it is called at that point instead.
+   * Called after the first attempt to write the nftables rules that is made while the node's pod CIDRs are known, or
+   * when the initial list shows that there is no NetworkPolicy. Called again whenever its argument may have changed.
    */
-  readonly onLoaded: (() => void) | undefined;
+  readonly onLoaded: ((unenforced: UnenforcedPolicies | undefined) => void) | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -71,10 +72,13 @@ export function keepPolicies(
   let isFollowing = false;
   let isStale = false;
   let isSettling = false;
-  let isLoaded = false;
-  const reportLoaded = (): void => {
-    if (!isLoaded && !group.signal.aborted) onLoaded?.();
-    isLoaded = true;
+  let isReportedAsEnforced = false;
+  const reportLoaded = (failure = problem): void => {
+    if (group.signal.aborted || (failure === undefined && isReportedAsEnforced)) return;
+    isReportedAsEnforced = failure === undefined;
+    onLoaded?.(
+      failure === undefined ? undefined : { problem: failure, policies: selectRestrictingPolicies(known.list()) },
+    );
   };
 
   /**
@@ -123,12 +127,17 @@ export function keepPolicies(
     while (isStale && !group.signal.aborted) {
       isStale = false;
       const knowsPodRanges = ownNode.list().some(({ spec }) => spec.podCIDRs?.[0] !== undefined);
-      await vacated.during(rewrite).catch(async (error: unknown) => {
-        isStale = true;
-        logger.warn('NetworkPolicies are not being enforced', { reason: errorMessageOf(error) });
-        await sleep(clock, retryMs, group.signal);
-      });
-      if (knowsPodRanges) reportLoaded();
+      const isWritten = await vacated.during(rewrite).then(
+        () => true,
+        async (error: unknown) => {
+          isStale = true;
+          logger.warn('NetworkPolicies are not being enforced', { reason: errorMessageOf(error) });
+          reportLoaded(`nftables rejected its rules (${errorMessageOf(error)})`);
+          await sleep(clock, retryMs, group.signal);
+          return false;
+        },
+      );
+      if (isWritten && knowsPodRanges) reportLoaded();
     }
     isSettling = false;
   };
@@ -154,6 +163,9 @@ export function keepPolicies(
     for (const informer of others) informer.start(group);
     schedule();
   };
+  const reportChange = (): void => {
+    if (known.hasSynced()) reportLoaded();
+  };
   known.onChange(
     problem === undefined
       ? { added: follow, updated: follow, deleted: follow }
@@ -161,7 +173,10 @@ export function keepPolicies(
           added(policy) {
             const message = `node ${nodeName} does not enforce NetworkPolicies: ${problem}`;
             events.record(policy, { type: 'Warning', reason: 'NetworkPolicyNotEnforced', message });
+            reportChange();
           },
+          updated: reportChange,
+          deleted: reportChange,
         },
   );
   known.start(group);

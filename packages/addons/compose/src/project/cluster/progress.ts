@@ -43,7 +43,8 @@ export function isAwaitedJob({ metadata, spec }: StackService, dependencies: rea
 }
 
 /** Matches container waiting reasons that mean that the container will not start until the user fixes something. */
-const hopelessReasons = /^(ErrImage|ImagePullBackOff|InvalidImageName|CreateContainer|RunContainerError)/;
+const hopelessReasons =
+  /^(ErrImage|ImagePullBackOff|InvalidImageName|CreateContainer|RunContainerError|NetworkPolicyNotEnforced)/;
 /**
  * The number of container restarts after which waiting for a healthy service fails. A few are tolerated because many
  * programs exit repeatedly until their database is up.

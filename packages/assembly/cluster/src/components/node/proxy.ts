@@ -1,11 +1,11 @@
 /** Defines the daemon that runs the Service proxy, Flotilla's kube-proxy: its flags and how it starts. */
-import { mkdirSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { dirname } from 'node:path';
 import { networkReport } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { type OptionTable, endAfter, endAll } from '@flotilla/base';
-import { parseProxyMode, proxyOptions, startProxy } from '@flotilla/proxy';
+import type { PolicyReport } from '@flotilla/kubelet';
+import { identifyChild, writeJson } from '@flotilla/linux';
+import { type ProxyOptions, parseProxyMode, proxyOptions, startProxy } from '@flotilla/proxy';
 import { type Daemon, parseLogLevel } from '../../manager/component.ts';
 import { metricsPorts } from '../../spec.ts';
 import { clientFlags, impersonationFlag, startWithClient } from '../api-client.ts';
@@ -59,7 +59,11 @@ export const proxy: Daemon<typeof table> = {
           localDns: flags['local-dns'],
           suspects,
           onRulesProblem: report?.set,
-          onPoliciesLoaded: () => createMarker(flags['policies-loaded-file']),
+          onPoliciesLoaded: (unenforced) =>
+            writePolicyReport(
+              flags['policies-loaded-file'],
+              flags['allow-unenforced-network-policies'] ? undefined : unenforced,
+            ),
           metrics,
           logger: log,
         }).catch((error: unknown) => endAfter(error, [() => report?.close()]));
@@ -75,8 +79,18 @@ export const proxy: Daemon<typeof table> = {
   },
 };
 
-function createMarker(file: string | undefined): void {
+type Unenforced = Parameters<NonNullable<ProxyOptions['onPoliciesLoaded']>>[0];
+
+function writePolicyReport(file: string | undefined, unenforced: Unenforced): void {
   if (file === undefined) return;
-  mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(file, '');
+  const policies = (unenforced?.policies ?? []).map(({ metadata: { namespace, name }, spec: { podSelector } }) => ({
+    namespace,
+    name,
+    podSelector,
+  }));
+  writeJson(file, {
+    writer: identifyChild(process.pid),
+    problem: unenforced?.problem,
+    policies,
+  } satisfies PolicyReport);
 }
