@@ -74,6 +74,11 @@ export interface StreamingService {
    */
   setPaused(request: { readonly container_id: string; readonly paused: boolean }): Promise<void>;
   /**
+   * Returns the PIDs that, with their descendants, make up a container, or none if it has exited. This is our addition
+   * to CRI, and is absent if the runtime's containers are not processes of this machine.
+   */
+  findProcesses?(request: { readonly container_id: string }): readonly number[];
+  /**
    * Connects to a port from inside the pod's network namespace. Rejects with Node.js system errors, e.g.
    * `ECONNREFUSED`.
    */

@@ -55,6 +55,7 @@ import type { FormerLayers } from './docker/replicas.ts';
 import { startKubeletServer, type KubeletServer, type KubeletTls } from './server/kubelet-server.ts';
 import { createUsage, type Usage } from './stats/usage.ts';
 import type { NodeCsi } from './volume/csi-volumes.ts';
+import { type PodFreezer, createPodFreezer } from './volume/pod-freezer.ts';
 import type { LocalMounts } from './volume/local-mounts.ts';
 import { type LocalVolumes, createLocalVolumes } from './local-volumes.ts';
 import { type NodeDirectories, usualDirectories } from './volume/node-directories.ts';
@@ -235,13 +236,23 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
     logger,
   });
   const devices = manageDevices(options, { group, changed, clock });
-  const localVolumes = createLocalVolumes({ ...options, runtime, pods: () => pods.list(), record, group, clock });
+  const freezer = createPodFreezer(runtime, nodeRuntime.streaming);
+  const localVolumes = createLocalVolumes({
+    ...options,
+    runtime,
+    freezer,
+    pods: () => pods.list(),
+    record,
+    group,
+    clock,
+  });
   const pods: PodManager = managePods(options, {
     node,
     csi,
     devices,
     logs: await openLogs(options),
     localMounts: localVolumes.mounts,
+    freezer,
     events,
     currentNode,
     isShuttingDown: () => shutdown.isInProgress(),
@@ -365,6 +376,7 @@ interface PodDependencies extends Omit<
   readonly devices: DeviceManager;
   readonly logs: PodLogs;
   readonly localMounts: LocalMounts;
+  readonly freezer: PodFreezer;
   readonly events: EventRecorder;
   readonly clock: Clock;
 }
@@ -372,7 +384,7 @@ interface PodDependencies extends Omit<
 /** Creates the pod manager, together with the admission check that pods must pass before it runs them. */
 function managePods(
   options: MeteredOptions,
-  { csi, devices, logs, localMounts, events, clock, ...admitting }: PodDependencies,
+  { csi, devices, logs, localMounts, freezer, events, clock, ...admitting }: PodDependencies,
 ): PodManager {
   const { runtime: nodeRuntime, client, dns, staticPodPath, imageFallback = false, logger } = options;
   const { allowedUnsafeSysctls = [] } = options;
@@ -388,6 +400,7 @@ function managePods(
     dns,
     podCidrs: options.podRoutes?.clusterRanges ?? [],
     localMounts,
+    freezer,
     staticPodPath,
     imageFallback,
     seccompDefault: options.seccompDefault ?? kubeletDefaults.seccompDefault,

@@ -13,6 +13,7 @@ import { DiskGuard } from './eviction/disk-guard.ts';
 import { openSuspensions } from './volume/suspensions.ts';
 import { type LocalMounts, type LocalMountsOptions, createLocalMounts } from './volume/local-mounts.ts';
 import { keepNodeVolumes } from './volume/node-volumes.ts';
+import type { PodFreezer } from './volume/pod-freezer.ts';
 import { createVolumeFiles, listVolumeDirectories } from './volume/volume-files.ts';
 
 export interface LocalVolumesOptions extends Omit<LocalMountsOptions, 'root' | 'created' | 'suspensions'> {
@@ -25,6 +26,7 @@ export interface LocalVolumesOptions extends Omit<LocalMountsOptions, 'root' | '
   readonly eviction?: EvictionSettings;
   /** Records an Event about the node. */
   readonly record: (event: EventDraft) => void;
+  readonly freezer: PodFreezer;
   readonly group: TaskGroup;
   readonly logger: Logger;
 }
@@ -81,7 +83,12 @@ function openDisk(options: LocalVolumesOptions, root: string, podsUsing: LocalMo
     podsUsing,
     onSuspended: createSuspensionReporter(options),
   });
-  const files = createVolumeFiles({ ...shared, signal: group.signal, readSpare: () => diskGuard.readSpare() });
+  const files = createVolumeFiles({
+    ...shared,
+    signal: group.signal,
+    readSpare: () => diskGuard.readSpare(),
+    findWriters: (directory, signal) => options.freezer.findWriters(() => podsUsing(directory, signal)),
+  });
   return { suspensions: shared.suspensions, diskGuard, files };
 }
 

@@ -41,6 +41,7 @@ import type { KubeletMetrics } from './stats/own-metrics.ts';
 import { createStatusManager } from './status/status-manager.ts';
 import { createConfigWatches } from './volume/config-watches.ts';
 import type { NodeCsi } from './volume/csi-volumes.ts';
+import type { PodFreezer } from './volume/pod-freezer.ts';
 import type { LocalMounts } from './volume/local-mounts.ts';
 import type { NodeDirectories } from './volume/node-directories.ts';
 import { openPodDirectories } from './volume/pod-directories.ts';
@@ -65,6 +66,7 @@ export interface PodManagerOptions {
   readonly logs: PodLogs;
   readonly nodeDirectories: NodeDirectories;
   readonly localMounts: LocalMounts;
+  readonly freezer: PodFreezer;
   readonly replicasDirectory: string;
   readonly pullRecordsDirectory: string;
   readonly formerLayers?: FormerLayers | undefined;
@@ -232,7 +234,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
     nodeRuntime.podsHaveOwnPorts ? [] : portClashes({ pod, container, services: services.list() });
 
   return (pod: Pod, { stopped, unwanted, probeListener, wake, reportStatus }: WorkerHandle): PodParts => {
-    const prober = createProber({ runtime, dial, targets, clock, ...probeListener });
+    const prober = createProber({ runtime, dial, targets, freezer: options.freezer, clock, ...probeListener });
     const stops = createStops(stopped);
     const tokens = createPodTokens({ client, clock, randomness: systemRandomness, logger });
     const mountsImages = nodeRuntime.mountsImages === true;

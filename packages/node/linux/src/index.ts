@@ -69,6 +69,7 @@ export {
   stopProcessTrees,
   continueProcessTrees,
 } from './signals.ts';
+export { findCgroupRoots, whileFrozen } from './freeze.ts';
 export { createSocketFactory } from './socket-factory.ts';
 export { hasSystemd, systemctl, unitArgument, unitString } from './systemd.ts';
 export { peerUid } from './tcp-sockets.ts';
@@ -86,6 +87,7 @@ export {
   syncTree,
   unpackTree,
 } from './container-files/tree-archive.ts';
+export { type TreeWriters, packInstant } from './container-files/tree-stage.ts';
 export {
   type KeptId,
   type KeptIds,

@@ -35,10 +35,17 @@ export interface VolumeAnswers {
    * `namespace` and `claim`.
    */
   readonly users: { readonly podUids: readonly string[] };
-  /** Sends `directory`, or its `subdirectory`, as a tar archive in data frames. `changes` describes the files that changed while they were read. */
+  /**
+   * Sends `directory`, or its `subdirectory`, as a tar archive in data frames. The pods that write to a whole directory
+   * are frozen for a moment. `changes` is empty if the archive is the state of one instant, and says why not otherwise.
+   */
   readonly read: {
     readonly sha256: string;
     readonly changes: string;
+    /** The reason why a freeze could not make the archive consistent. It never names a file. */
+    readonly whyLive?: string;
+    /** True if the kubelet would try harder in a second read. */
+    readonly isWorthRepeating?: boolean;
     /** A top-level entry of the volume that `subdirectory` lacks, or has with another owner. */
     readonly unmatchedName?: string;
     readonly whyNotRestorable?: string;

@@ -11,6 +11,7 @@ import { sleep, type Clock } from '@flotilla/base';
 import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
 import type { TargetChecks } from '../pod/chosen-targets.ts';
 import { findContainerStatus } from '../pod/pod-spec.ts';
+import type { PodFreezer } from '../volume/pod-freezer.ts';
 import { type CheckResult, runProbeAction } from './check.ts';
 
 export interface ProbedContainer {
@@ -41,6 +42,7 @@ export interface ProberOptions extends ProbeListener {
   readonly runtime: RuntimeService;
   readonly dial: NodeRuntime['dial'];
   readonly targets?: TargetChecks | undefined;
+  readonly freezer?: Pick<PodFreezer, 'shield'>;
   readonly clock: Clock;
 }
 
@@ -95,7 +97,16 @@ const eagerMinMs = 50;
 const eagerExecMinMs = 250;
 const eagerForMs = 30_000;
 
-export function createProber({ runtime, dial, targets, clock, changed, failed, warned }: ProberOptions): Prober {
+export function createProber({
+  runtime,
+  dial,
+  targets,
+  freezer,
+  clock,
+  changed,
+  failed,
+  warned,
+}: ProberOptions): Prober {
   const states = new Map<string, ProbeState>();
   let isTerminating = false;
   const loops = new Set<Promise<void>>();
@@ -122,7 +133,8 @@ export function createProber({ runtime, dial, targets, clock, changed, failed, w
     for (let runs = 1; isWanted(); runs++) {
       const timeoutMs = timeoutSeconds * 1000;
       const target = { runtime, dial, targets, clock, pod, container, containerId, podAddress, timeoutMs, signal };
-      const result = await runProbeAction(probe, target);
+      const act = (): Promise<CheckResult> => runProbeAction(probe, target);
+      const result = await (freezer?.shield(containerId, act) ?? act());
       if (!isWanted()) return;
       if (kind === 'Readiness' && state.isReadinessPending && (result.success || runs >= failureThreshold)) {
         state.isReadinessPending = false;

@@ -21,15 +21,13 @@ import {
   syncDirectory,
 } from '@flotilla/base';
 import {
+  type TreeWriters,
   type Unpacking,
   checksumTree,
   countTreeEntries,
-  findUnmatchedName,
-  inspectTree,
   listTrash,
   measureTree,
   moveToTrash,
-  packTree,
   purgeDirectory,
   readProgramActivity,
   readTrashRecord,
@@ -39,6 +37,7 @@ import {
   unpackTree,
 } from '@flotilla/linux';
 import { readTrashAges } from './trash-ages.ts';
+import { type Send, createArchiveSender } from './archive-sender.ts';
 import type { Suspensions } from './suspensions.ts';
 
 export interface VolumeFiles {
@@ -62,9 +61,6 @@ export interface VolumeFiles {
   removeLeftovers(): Promise<void>;
 }
 
-/** Sends a chunk of an archive. Resolves when the receiver is ready for more. */
-type Send = (bytes: Buffer) => Promise<void>;
-
 interface ArchiveEnd {
   readonly sha256: string;
   /** The checksum of the source directory. If it is set, the unpacked files must match it exactly. */
@@ -78,6 +74,8 @@ export interface VolumeFilesOptions {
   readonly suspensions: Suspensions;
   /** Returns how much the disk can take before it reaches an eviction threshold. */
   readonly readSpare: () => { readonly bytes: number; readonly inodes: number };
+  /** Returns the running pods that use a directory, if there are any. Default: no pods are known. */
+  readonly findWriters?: (directory: string, signal: AbortSignal) => Promise<TreeWriters | undefined>;
   /** Aborting this signal stops all uploads. */
   readonly signal: AbortSignal;
   readonly clock: Clock;
@@ -127,6 +125,7 @@ export function createVolumeFiles(options: VolumeFilesOptions): VolumeFiles {
   };
 
   const { uploads, begin, discard, advance } = trackUploads({ root, closed, pathOf, scratchPath });
+  const sendArchive = createArchiveSender({ scratchPath, readSpare, clock });
 
   return {
     list: () => listDisk(options),
@@ -135,7 +134,9 @@ export function createVolumeFiles(options: VolumeFilesOptions): VolumeFiles {
     measure: (directory, signal) => measureVolume(existingPath(directory), signal),
     checksum: async (directory, signal) => ({ sha256: await checksumTree(existingPath(directory), signal) }),
     async read(directory, send, signal, subdirectory) {
-      const answer = await sendArchive(existingPath(directory), send, signal, subdirectory);
+      const path = existingPath(directory);
+      const writers = subdirectory === undefined ? await options.findWriters?.(directory, signal) : undefined;
+      const answer = await sendArchive({ path, subdirectory, writers, send, signal });
       // Check that the directory still exists. If it was removed during the read, `tar` would not fail but only omit
       // some files.
       existingPath(directory);
@@ -253,34 +254,6 @@ function usageReporter({ root, suspensions, signal, clock, logger }: VolumeFiles
         (name) => suspensions.get(name) === 'suspended',
       ),
     };
-  };
-}
-
-async function sendArchive(
-  path: string,
-  send: Send,
-  signal: AbortSignal,
-  subdirectory?: string,
-): Promise<VolumeAnswers['read']> {
-  const hash = createHash('sha256');
-  const before = await inspectTree(path, signal, subdirectory);
-  let changes = '';
-  const chunks = async function* (): AsyncGenerator<Buffer, void> {
-    changes = yield* packTree(path, signal, subdirectory);
-  };
-  for await (const chunk of chunks()) {
-    hash.update(chunk);
-    await send(chunk);
-  }
-  const after = await inspectTree(path, signal, subdirectory);
-  if (after.fingerprint !== before.fingerprint) changes ||= 'some files changed while others were read';
-  const unmatchedName = subdirectory === undefined ? undefined : await findUnmatchedName(path, signal, subdirectory);
-  return {
-    sha256: hash.digest('hex'),
-    changes,
-    footprint: after.footprint,
-    ...(unmatchedName !== undefined && { unmatchedName }),
-    ...(after.hasOverlongPath && { whyNotRestorable: 'it contains a path of more than 4,095 bytes' }),
   };
 }
 

@@ -66,3 +66,26 @@ export function readRecords(bytes: Buffer): readonly { readonly key: string; rea
     start += length;
   }
 }
+
+/** Yields the chosen members of an archive without its end marker, so that another archive can follow them. */
+export async function* selectMembers(
+  archive: AsyncIterable<Buffer>,
+  selects: (member: { readonly path: Buffer; readonly isFile: boolean }) => boolean,
+): AsyncGenerator<Buffer, void> {
+  let [headers, isSelected]: [Buffer[], boolean] = [[], false];
+  for await (const parts of splitArchive(archive)) {
+    const selected = parts.flatMap(({ type, bytes }) => {
+      if (type === 'data') return isSelected ? bytes : [];
+      headers.push(bytes);
+      if (type === 'records' || isPaxHeader(bytes)) return [];
+      const own = headers;
+      headers = [];
+      const name = bytes.subarray(0, Math.min(100, bytes.indexOf(0)));
+      const records = own.length > 1 && own[1] ? readRecords(own[1]) : [];
+      const path = records.find(({ key }) => key === 'path')?.value ?? name;
+      isSelected = path.length > 0 && selects({ path, isFile: bytes.toString('latin1', 156, 157) === '0' });
+      return isSelected ? own : [];
+    });
+    if (selected.length > 0) yield Buffer.concat(selected);
+  }
+}

@@ -31,7 +31,7 @@ const messageMaxBytes = 4_000;
  * machine, and no archive may set them. File capabilities are safe to include, because they grant no more than a setuid
  * bit. ACLs are stored as attributes, because `--acls` would store the names of host users.
  */
-const keptAttributes = ['user.*', 'system.posix_acl_*', 'security.capability', 'trusted.overlay.*'];
+export const keptAttributes = ['user.*', 'system.posix_acl_*', 'security.capability', 'trusted.overlay.*'];
 const attributeFlags = ['--xattrs', ...keptAttributes.map((pattern) => `--xattrs-include='${pattern}'`)].join(' ');
 const walkFlags = '--sort=name --warning=no-file-ignored';
 /**
@@ -60,7 +60,12 @@ export function packTree(
   signal: AbortSignal,
   subdirectory?: string,
 ): AsyncGenerator<Buffer, string> {
-  return pack(directory, isLinux ? `${walkFlags} ${paxFlags} ${attributeFlags}` : '', signal, subdirectory);
+  return pack(directory, isLinux ? `${walkFlags} ${paxFlags} ${attributeFlags}` : '', signal, { subdirectory });
+}
+
+/** Like `packTree` on Linux, for a copy of `original` whose owners are swapped in the same way (see `kept-ids.ts`). */
+export function packStage(copy: string, original: string, signal: AbortSignal): AsyncGenerator<Buffer, string> {
+  return pack(copy, `${walkFlags} ${paxFlags} ${attributeFlags}`, signal, { original });
 }
 
 /**
@@ -137,9 +142,12 @@ async function* pack(
   directory: string,
   flags: string,
   signal: AbortSignal,
-  subdirectory?: string,
+  {
+    subdirectory,
+    original = directory,
+  }: { readonly subdirectory?: string | undefined; readonly original?: string } = {},
 ): AsyncGenerator<Buffer, string> {
-  const owners = await prepareOwnerMaps(directory, signal);
+  const owners = await prepareOwnerMaps(original, signal);
   const script = `${subdirectory === undefined ? '' : enterSubdirectory} exec tar --numeric-owner ${flags} ${owners.flags} -cf - . ${owners.input}`;
   const tar = startIn(directory, script, signal, { subdirectory });
   try {
@@ -149,7 +157,7 @@ async function* pack(
     const { code, messages } = await tar.ended;
     // Starting a container can swap root and the host user as the owners of the volume's files (see `kept-ids.ts`). If
     // such a swap began while `tar` was reading, the archive has a mix of old, new and temporary owners.
-    if (!owners.ids && readExchangeRecord(directory))
+    if (!owners.ids && readExchangeRecord(original))
       throw failure("the volume's owners were converted for a new container while it was read: try again");
     if (code === 0) return '';
     // GNU tar exits with 1 if a file changed while it was read, which is only a warning.
@@ -303,18 +311,21 @@ interface Started {
 interface StartOptions {
   /** The script's `$1`. */
   readonly subdirectory?: string | undefined;
+  /** The script's arguments from `$2` on. */
+  readonly args?: readonly string[];
   readonly probe?: ActivityProbe;
 }
 
-function startIn(
+/** Starts a shell script in a directory, as root of a user namespace with the cluster's ID mapping if there is one. */
+export function startIn(
   directory: string,
   script: string,
   signal: AbortSignal,
-  { subdirectory = '', probe }: StartOptions = {},
+  { subdirectory = '', args = [], probe }: StartOptions = {},
 ): Started {
   signal.throwIfAborted();
   // Use `cd`, because `tar -C` would interpret backslashes in the path.
-  const shellArgs = ['-c', `cd "$0" || exit 2; ${script}`, directory, subdirectory];
+  const shellArgs = ['-c', `cd "$0" || exit 2; ${script}`, directory, subdirectory, ...args];
   const program = hasSubordinateIds() ? 'unshare' : 'sh';
   const argv = hasSubordinateIds() ? [...newUserNamespaceArgs(), 'sh', ...shellArgs] : shellArgs;
   const child = spawn(program, argv, { env: toolEnvironment(), stdio: ['pipe', 'pipe', 'pipe'] });

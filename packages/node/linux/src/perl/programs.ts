@@ -8,8 +8,10 @@ import { declareConstants } from './constants.ts';
 const scripts = {
   'address-spaces': readScript(new URL('./address-spaces.pl', import.meta.url)),
   'descriptor-tables': readScript(new URL('./descriptor-tables.pl', import.meta.url)),
+  freeze: readScript(new URL('./freeze.pl', import.meta.url)),
   owners: readScript(new URL('./owners.pl', import.meta.url)),
   pause: readScript(new URL('./pause.pl', import.meta.url)),
+  stage: readScript(new URL('./stage.pl', import.meta.url)),
   sysctls: readScript(new URL('./sysctls.pl', import.meta.url)),
   'table-changes': readScript(new URL('./table-changes.pl', import.meta.url)),
   'transparent-sockets': readScript(new URL('./transparent-sockets.pl', import.meta.url)),

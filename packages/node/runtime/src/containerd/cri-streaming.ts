@@ -15,6 +15,7 @@ import {
   type StreamingService,
   errorStreamMaxBytes,
 } from '@flotilla/cri';
+import { findCgroupRoots } from '@flotilla/linux';
 import { withRuntimeErrors, type CriClient } from './cri-client.ts';
 import { type CtrOptions, execAsUser, setTaskPaused, signalTask } from './ctr-tasks.ts';
 import { terminalAnnotation } from './to-wire.ts';
@@ -36,6 +37,7 @@ export function criStreaming({ runtime }: CriClient, containers: RuntimeService,
     },
     signal: (request) => signalTask(ctr, request),
     setPaused: (request) => setTaskPaused(ctr, request),
+    findProcesses: ({ container_id: id }) => findCgroupRoots(id),
     async dialPod({ pod_sandbox_id, port }) {
       const answer = runtime.PortForward({ pod_sandbox_id, port: [port] });
       const { url } = await withRuntimeErrors(answer, 'EXEC_FAILED', 'SANDBOX_NOT_FOUND');

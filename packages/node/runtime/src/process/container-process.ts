@@ -187,8 +187,13 @@ export class ContainerProcess {
   resume(): void {
     if (!this.#record.isPaused || this.#record.phase.state !== 'running') return;
     // This begins at the leader, because `nsenter` and `script` stop themselves when their child stops.
-    continueProcessTrees([this.leader.pid, ...this.#otherSessions]);
+    continueProcessTrees(this.roots);
     this.#recordPause(false);
+  }
+
+  /** The PIDs that, with their descendants, make up the container. Empty unless it is running. */
+  get roots(): readonly number[] {
+    return this.#record.phase.state === 'running' ? [this.leader.pid, ...this.#otherSessions] : [];
   }
 
   /**

@@ -31,6 +31,7 @@ export function processStreaming({ containers, clock, dialPod }: ProcessStreamin
     signal: async ({ container_id: id, signal }) => containers.find(id).signal(signal),
     // eslint-disable-next-line typescript/require-await -- errors of the body must reject, not throw
     setPaused: async ({ container_id: id, paused }) => containers.find(id)[paused ? 'pause' : 'resume'](),
+    findProcesses: ({ container_id: id }) => containers.find(id).roots,
     dialPod,
   };
 }
