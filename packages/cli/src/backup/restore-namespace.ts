@@ -9,6 +9,7 @@ import { blankControlCharacters } from '../terminal/text-table.ts';
 
 export interface NamespaceRestoreFlags extends StateFlags {
   readonly backup?: string;
+  readonly as?: string;
   readonly overwrite?: boolean;
   readonly dryRun?: boolean;
   readonly yes?: boolean;
@@ -33,17 +34,17 @@ export async function restoreInteractively(
   screen: Pick<ProgramContext['screen'], 'write'>,
   restore: (request: NamespaceRestore) => Promise<NamespaceOutcome>,
 ): Promise<void> {
-  const { namespace, backup, overwrite: overwrites = false, dryRun = false, yes = false } = flags;
+  const { namespace, as: newName, backup, overwrite: overwrites = false, dryRun = false, yes = false } = flags;
   const confirm = async (plan: readonly string[]): Promise<boolean> => {
     screen.write(`${plan.map(blankControlCharacters).join('\n')}\n`);
     if (dryRun) return false;
     if (yes || (process.stdin.isTTY && (await askYesOrNo('Carry out this plan?')))) return true;
     throw new OperatingError('NOT_CONFIRMED', 'nothing was changed: --yes confirms the plan');
   };
-  const outcome = await restore({ namespace, backup, overwrites, confirm });
+  const outcome = await restore({ namespace, newName, backup, overwrites, confirm });
   if (!outcome) return;
   const lines = outcome.problems.flatMap((text) => text.split('\n')).map(blankControlCharacters);
   if (lines.length > 0)
     throw new OperatingError('RESTORE_INCOMPLETE', ['not everything was restored:', ...lines].join('\n  '));
-  screen.write(`Namespace ${namespace} is restored.\n`);
+  screen.write(`Namespace ${namespace} is restored${newName === undefined ? '' : ` as ${newName}`}.\n`);
 }

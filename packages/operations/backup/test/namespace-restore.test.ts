@@ -7,6 +7,7 @@ import { type DataFacts, chooseDataSource, prepareClaim } from '../dist/restore/
 import { type AnyObject, buildManifest, describeObject } from '../dist/restore/manifests.js';
 import { isWorthRestoring, planObjects } from '../dist/restore/object-plan.js';
 import { discoverKinds, readCurrent, writeObjects } from '../dist/restore/objects.js';
+import { defuseStep, moveObject } from '../dist/restore/rehearsal.js';
 import { createContext } from './support/context.ts';
 
 /** @param title such as `batch/v1 Job migrate` */
@@ -51,7 +52,7 @@ t.test('a namespace is restored with claims first and dependents before owners, 
   const cron = object('batch/v1 CronJob cron');
   const secret = object('v1 Secret password', {}, web);
   const saved = [object('v1 ResourceQuota quota'), web, set, secret, object('v1 PersistentVolumeClaim data')];
-  t.equal(summarize(saved), 'create data, create password, create web-1, create web, create quota');
+  t.equal(summarize(saved), 'create data, create password, create quota, create web-1, create web');
   t.equal(summarize([web, set, secret], [web]), 'create password, skip web-1, keep web');
   t.equal(summarize([object('v1 Pod p', {}, set), object('v1 Event e')]), '');
   t.equal(summarize([object('v1 Pod once', { spec: { restartPolicy: 'Never' } })]), 'skip once');
@@ -123,6 +124,8 @@ t.test('a restored claim awaits its data unless it is excluded, and never gets t
   const cases: readonly (readonly [Partial<DataFacts>, string])[] = [
     [{}, 'backups'],
     [{ backups: [] }, 'none'],
+    [{ backups: [{ ...own, outcome: 'changed' }], isChosen: true }, 'none'],
+    [{ backups: [{ ...own, outcome: 'changed', isAccepted: true }] }, 'backups'],
     [{ backups: [other, own] }, 'none'],
     [{ backups: [other, own], isChosen: true }, 'backups'],
     [
@@ -178,4 +181,36 @@ t.test('no workload is restored without its claims, and no owner without its dep
     /an object that it owns has failed/,
   ]);
   t.equal(await readCurrent(context, job), undefined);
+});
+
+t.test('a namespace that was created again gets the restrictions of the backup', async (t) => {
+  const context = await openCluster();
+  const namespace = (uid: string, labels: Record<string, string>): AnyObject => ({
+    apiVersion: 'v1',
+    kind: 'Namespace',
+    metadata: { name: 'shop', uid, labels },
+  });
+  const enforce = { 'pod-security.kubernetes.io/enforce': 'baseline' };
+  const [saved, live] = [namespace('old', { ...enforce, team: 'a' }), namespace('new', { team: 'b' })];
+  await writeObjects(context, plan([live]));
+  t.strictSame(await writeObjects(context, plan([saved], [live])), []);
+  t.has((await readCurrent(context, saved))?.metadata.labels, { ...enforce, team: 'b' });
+});
+
+t.test("a copy of a namespace takes neither the original's traffic nor its files", async (t) => {
+  const copy = (title: string, fields: object = {}) =>
+    defuseStep({ action: 'create', saved: moveObject(object(title, fields), { from: 'default', to: 'drill' }) });
+  for (const [title, fields] of [
+    ['networking.k8s.io/v1 Ingress web', {}],
+    ['v1 Secret release', { type: 'helm.sh/release.v1' }],
+    ['apps/v1 Deployment web', { spec: { template: { spec: { volumes: [{ hostPath: { path: '/srv' } }] } } } }],
+  ] as const)
+    t.equal(copy(title, fields).action, 'skip', title);
+  const spec = { type: 'LoadBalancer', clusterIP: '10.96.0.9', ports: [{ port: 80, nodePort: 30_000 }] };
+  t.equal(JSON.stringify(copy('v1 Service web', { spec }).saved.spec), '{"type":"ClusterIP","ports":[{"port":80}]}');
+  t.hasStrict(copy('batch/v1 CronJob mail').saved, { metadata: { namespace: 'drill' }, spec: { suspend: true } });
+  const subjects = [{ namespace: 'default' }, { namespace: 'ci' }];
+  t.hasStrict(copy('rbac.authorization.k8s.io/v1 RoleBinding b', { subjects }).saved, {
+    subjects: [{ namespace: 'drill' }, { namespace: 'ci' }],
+  });
 });

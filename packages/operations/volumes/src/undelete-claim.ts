@@ -23,7 +23,7 @@ import {
   volumePerNodeAnnotation,
 } from '@flotilla/api';
 import { nameKey, unlessNotFound } from '@flotilla/api-client';
-import { sizeText, waitUntil } from '@flotilla/base';
+import { shellWord, sizeText, waitUntil } from '@flotilla/base';
 import { inheritBackups, readBackupRecords, readOrigin } from './backup-record.ts';
 import { getClaim } from './claim-state.ts';
 import { type ClaimName, type VolumeContext, unusableClaimError } from './context.ts';
@@ -118,7 +118,9 @@ async function createClaim(
   const metadata = { name: target.namespace };
   if (!(await unlessNotFound(api.resource(namespaces).get(metadata, { signal })))) {
     await api.resource(namespaces).create({ apiVersion: 'v1', kind: 'Namespace', metadata }, { signal });
-    report(`created namespace ${metadata.name}`);
+    report(
+      `created namespace ${metadata.name} without its labels and policies: \`flotilla backup restore-namespace ${shellWord(metadata.name)}\` brings those back`,
+    );
   }
   if (!record)
     report('Warning: the original request is unknown, so the claim asks for 1Gi of the default StorageClass');

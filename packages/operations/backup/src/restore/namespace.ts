@@ -28,9 +28,12 @@ import { type DataSource, chooseDataSource, prepareClaim } from './data-plan.ts'
 import { type AnyObject, describeObject, isKind } from './manifests.ts';
 import { type ObjectStep, isWorthRestoring, planObjects } from './object-plan.ts';
 import { type ObjectContext, discoverKinds, readCurrent, writeObjects } from './objects.ts';
+import { defuseStep, moveObject } from './rehearsal.ts';
 
 export interface NamespaceRestore {
   readonly namespace: string;
+  /** The namespace that receives a copy for a rehearsal. Default: the original is restored. */
+  readonly newName?: string | undefined;
   /** A prefix of the ID of the store's backup. Default: the newest one that contains the namespace. */
   readonly backup: string | undefined;
   /** If true, existing objects are reverted to the backup. The files of an existing claim never are. */
@@ -65,7 +68,7 @@ interface Step extends ObjectStep {
 /**
  * Restores the objects and the files of one namespace into the running cluster.
  * @throws OperatingError `NO_REPOSITORY`, `BACKUP_NOT_FOUND` or `STILL_TERMINATING` before any change, and
- *   `RESTORE_INCOMPLETE` if the Namespace, a claim or a NetworkPolicy can't be created
+ *   `RESTORE_INCOMPLETE` if the Namespace, a claim or a restriction can't be created
  */
 export function restoreNamespaceContents(
   session: BackupSession,
@@ -73,13 +76,13 @@ export function restoreNamespaceContents(
   readObjects: ObjectReader,
 ): Promise<NamespaceOutcome> {
   return withOwnBackups(session, async (context, backups) => {
-    const { namespace } = request;
+    const namespace = request.newName ?? request.namespace;
     const source = await findSource(context, request, { backups, readObjects });
     const kinds = await discoverKinds(context);
     const steps = await plan(kinds, source, request);
     const title = `The plan for namespace ${namespace}, from ${describeBackup(source.store)}:`;
-    if (!(await request.confirm([title, ...describePlan(steps), ...(await describeTrash(context, steps))])))
-      return undefined;
+    const trash = namespace === request.namespace ? await describeTrash(context, steps) : [];
+    if (!(await request.confirm([title, ...describePlan(steps), ...trash]))) return undefined;
     context.report(`restoring; if this does not finish, repeat the command with --backup ${shortId(source.store)}`);
     const problems = [...(await writeObjects(kinds, steps))];
     for (const { saved, data } of steps) {
@@ -117,7 +120,9 @@ async function findSource(
 async function plan(context: ObjectContext, source: Source, request: NamespaceRestore): Promise<readonly Step[]> {
   const isInside = (one: KubeObject): boolean =>
     one.metadata.namespace === request.namespace || describeObject(one) === `namespace/${request.namespace}`;
-  const objects = source.objects.filter((one) => isInside(one) && isWorthRestoring(one));
+  const { namespace: from, newName: to = from } = request;
+  const originals = source.objects.filter((one) => isInside(one) && isWorthRestoring(one));
+  const objects = to === from ? originals : originals.map((one) => moveObject(one, { from, to }));
   const live = new Map<string, AnyObject>();
   for (const saved of objects) {
     const [name, current] = [describeObject(saved), await readCurrent(context, saved)];
@@ -126,9 +131,15 @@ async function plan(context: ObjectContext, source: Source, request: NamespaceRe
     if (current) live.set(name, current);
   }
   const steps: Step[] = [];
-  for (const step of planObjects(objects, { live, overwrites: request.overwrites })) {
+  for (const planned of planObjects(objects, { live, overwrites: request.overwrites })) {
+    const step = to === from ? planned : defuseStep(planned);
     const { saved } = step;
-    const situation = { source, current: live.get(describeObject(saved)), isChosen: request.backup !== undefined };
+    const situation = {
+      source,
+      from,
+      current: live.get(describeObject(saved)),
+      isChosen: request.backup !== undefined,
+    };
     const hasData = isKind(saved, 'PersistentVolumeClaim') && step.action !== 'skip';
     steps.push({ ...step, ...(hasData && (await planClaim(context, saved, situation))) });
   }
@@ -137,6 +148,8 @@ async function plan(context: ObjectContext, source: Source, request: NamespaceRe
 
 interface ClaimSituation {
   readonly source: Source;
+  /** The claim's namespace in the backup. */
+  readonly from: string;
   readonly current: KubeObject | undefined;
   readonly isChosen: boolean;
 }
@@ -144,22 +157,28 @@ interface ClaimSituation {
 async function planClaim(
   context: ObjectContext,
   saved: PersistentVolumeClaim,
-  { source: { objects, others: backups }, current, isChosen }: ClaimSituation,
+  { source: { objects, others: backups }, from, current, isChosen }: ClaimSituation,
 ): Promise<Omit<Step, 'action'>> {
   const { api, signal } = context;
   const { namespace, name, uid } = saved.metadata;
+  const isCopy = namespace !== from;
   if (current && !awaitsData(current)) {
     const note = `it is newer than the backup, and keeps its files: see \`flotilla volume restore ${shellWord(name)} -n ${shellWord(namespace ?? 'default')}\``;
-    return { saved, note: current.metadata.uid === uid ? undefined : note };
+    return { saved, note: isCopy || current.metadata.uid === uid ? undefined : note };
   }
   const savedVolume = objects.find(
     (one): one is PersistentVolume => isKind(one, 'PersistentVolume') && one.spec.claimRef?.uid === uid,
   );
   const liveVolume =
-    savedVolume && (await unlessNotFound(api.resource(persistentVolumes).get(savedVolume.metadata, { signal })));
-  const source = chooseDataSource(saved, { savedVolume, liveVolume, backups, isChosen });
+    savedVolume && !isCopy
+      ? await unlessNotFound(api.resource(persistentVolumes).get(savedVolume.metadata, { signal }))
+      : undefined;
+  const original = { ...saved, metadata: { ...saved.metadata, namespace: from } };
+  const source = chooseDataSource(original, { savedVolume, liveVolume, backups, isChosen, isCopy });
+  // A copy never binds to the original's volume.
+  const claim = isCopy ? { ...saved, spec: { ...saved.spec, volumeName: undefined, selector: undefined } } : saved;
   const formerNode = savedVolume && nodeOfVolume(savedVolume);
-  return { saved: prepareClaim(saved, source, savedVolume), note: source.note, data: { source, formerNode } };
+  return { saved: prepareClaim(claim, source, savedVolume), note: source.note, data: { source, formerNode } };
 }
 
 function describePlan(steps: readonly Step[]): readonly string[] {

@@ -16,7 +16,7 @@ import { type AnyObject, authoredParts, describeObject, groupKindOf, hasOutcome,
 
 export interface ObjectStep {
   readonly saved: AnyObject;
-  readonly action: 'create' | 'overwrite' | 'keep' | 'skip';
+  readonly action: 'create' | 'overwrite' | 'label' | 'keep' | 'skip';
   /** An explanation for the user. */
   readonly note?: string | undefined;
 }
@@ -53,6 +53,8 @@ const firstKinds = [
   'Role.rbac.authorization.k8s.io',
   'RoleBinding.rbac.authorization.k8s.io',
   'Service',
+  // A new quota rejects all objects until its usage has been counted, so it comes last among these.
+  'ResourceQuota',
 ];
 
 export function planObjects(objects: readonly AnyObject[], present: Present): readonly ObjectStep[] {
@@ -69,8 +71,7 @@ export function planObjects(objects: readonly AnyObject[], present: Present): re
   };
   const rank = (object: AnyObject): number => {
     const kind = groupKindOf(object);
-    // A new ResourceQuota rejects all objects until its usage has been counted.
-    return firstKinds.includes(kind) ? firstKinds.indexOf(kind) : firstKinds.length + Number(kind === 'ResourceQuota');
+    return firstKinds.includes(kind) ? firstKinds.indexOf(kind) : firstKinds.length;
   };
   const isGenerated = (object: AnyObject): boolean => {
     const service = groupKindOf(object) === 'Endpoints' ? byName.get(`service/${object.metadata.name}`) : undefined;
@@ -122,8 +123,12 @@ function planExisting(saved: AnyObject, current: AnyObject, { overwrites }: Pres
   const isSame = saved.metadata.uid === current.metadata.uid;
   const kind = groupKindOf(saved);
   const action = overwrites ? 'overwrite' : 'keep';
-  if (kind === 'Namespace' && !isSame)
-    return { action, note: 'it was created after the backup, and its present users can read all that is restored' };
+  if (kind === 'Namespace' && !isSame) {
+    const note = 'it was created after the backup, and its present users can read all that is restored';
+    return overwrites
+      ? { action, note }
+      : { action: 'label', note: `${note}; it gets the labels and annotations that it lacks` };
+  }
   // A claim from the trash lacks its labels and annotations, which are all that is overwritten in a claim.
   if (kind === 'PersistentVolumeClaim' && !isSame) return { action };
   const isFixed = ['PersistentVolumeClaim', 'Pod', 'Job.batch'].includes(kind);

@@ -13,7 +13,7 @@ import {
   restoringLabel,
 } from '@flotilla/api';
 import { type ResourceClient, discoverResources, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, errorMessageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf, sleep } from '@flotilla/base';
 import type { VolumeContext } from '@flotilla/volumes';
 import {
   type AnyObject,
@@ -63,8 +63,16 @@ function requireResource(context: ObjectContext, object: KubeObject): ResourceCl
   throw new OperatingError('RESTORE_INCOMPLETE', `the cluster does not serve this kind: ${advice}`);
 }
 
-/** Without an object of these kinds, the workloads would start on empty volumes, or without their isolation. */
-const essentialKinds = ['Namespace', 'PersistentVolumeClaim', 'NetworkPolicy.networking.k8s.io'];
+/** Without an object of these kinds, the workloads would start on empty volumes, or without their restrictions. */
+const essentialKinds = [
+  'Namespace',
+  'PersistentVolumeClaim',
+  'NetworkPolicy.networking.k8s.io',
+  'LimitRange',
+  'ResourceQuota',
+];
+const quotaWaitMs = 30_000;
+const quotaPollMs = 200;
 
 /**
  * Carries out the steps, and returns a message for each object that failed.
@@ -89,6 +97,7 @@ export async function writeObjects(context: ObjectContext, steps: readonly Objec
   for (const { saved, action } of steps) {
     if (action === 'create') await attempt(saved, () => create(context, saved));
     if (action === 'overwrite') await attempt(saved, () => overwrite(context, saved));
+    if (action === 'label') await attempt(saved, () => label(context, saved));
   }
   for (const { saved } of steps.filter((step) => isBeingRestored(buildManifest(step.saved)))) {
     const involved = [saved.metadata, ...(saved.metadata.ownerReferences ?? [])];
@@ -108,6 +117,24 @@ async function create(context: ObjectContext, saved: AnyObject): Promise<void> {
     return await overwrite(context, saved);
   }
   await restoreFieldManagers(context, saved);
+  if (groupKindOf(saved) === 'ResourceQuota') await awaitUsage(context, saved);
+}
+
+/** Gives the quota controller some time to count the usage, without which the quota would reject the next objects. */
+async function awaitUsage(context: ObjectContext, quota: AnyObject): Promise<void> {
+  for (let waitedMs = 0; waitedMs < quotaWaitMs; waitedMs += quotaPollMs) {
+    if ('used' in ((await readCurrent(context, quota))?.status ?? {})) return;
+    await sleep(context.clock, quotaPollMs, context.signal);
+  }
+}
+
+/** Adds those labels and annotations of the backup that the object lacks. */
+async function label(context: ObjectContext, saved: AnyObject): Promise<void> {
+  const current = await readCurrent(context, saved);
+  const labels = { ...saved.metadata.labels, ...current?.metadata.labels };
+  const annotations = { ...saved.metadata.annotations, ...current?.metadata.annotations };
+  const patch = mergePatch({ metadata: { labels, annotations } });
+  await requireResource(context, saved).patch(saved.metadata, patch, { signal: context.signal });
 }
 
 async function createManifest(context: ObjectContext, manifest: AnyObject): Promise<void> {
