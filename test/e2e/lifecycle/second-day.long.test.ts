@@ -133,7 +133,7 @@ await t.test(
     );
 
     await t.test("flotilla volume export and import preserve the owners of a volume's files", async (t) => {
-      t.match(await run('volume export data -o data.tgz'), { code: 0, stderr: /pod db uses the claim/ });
+      t.match(await run('volume export data -o data.tgz'), { code: 0, stderr: /^exported claim data/m });
       t.match(await run('volume export data -o gone/data.tgz'), { code: 1, stderr: /there is no directory .*gone: / });
       t.match(await run('volume import data data.tgz --replace'), { code: 1, stderr: /is used by pod db/ });
       await flotilla('apply -f -', database.split('---')[0]?.replace('name: data', 'name: restored'));

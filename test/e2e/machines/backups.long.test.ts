@@ -146,7 +146,7 @@ async function testBackups(t: Test): Promise<void> {
       await inPod(onA, 'hooked-0', 'touch /tmp/fail');
       const failure =
         /claim default\/hooked was not backed up: the pre-backup hook of pod default\/hooked-0 exited with code 1/;
-      t.match(await a.flotilla('backup', 'now'), { code: 1, stderr: failure });
+      t.match(await a.flotilla('backup', 'now', '--expire'), { code: 1, stderr: failure });
       t.equal(await takeHookLog(), 'pre post');
       t.same((await listBackups(a)).map(({ kind, name = kind }) => name).sort(), [
         'cluster',
@@ -164,7 +164,7 @@ async function testBackups(t: Test): Promise<void> {
     async (t) => {
       const { env, marker } = stallingRestic(hosts, 'claim_default_stopped');
       const uid = await podUid('stopped-0');
-      const backup = a.start([...withPrependedPath, 'backup', 'now'], { env });
+      const backup = a.start([...withPrependedPath, 'backup', 'now', '--expire'], { env });
       await eventually('the copy has begun', () => Promise.resolve(existsSync(marker)));
       t.notMatch(await a.sh('ps -eww -o args'), password);
       t.notMatch(await kubectl(a, 'get', 'pod', 'stopped-0', '--ignore-not-found'), 'Running', 'the pod is stopped');
@@ -189,7 +189,7 @@ async function testBackups(t: Test): Promise<void> {
   await inPod(onA, 'stopped-0', 'echo second >/stopped/file');
   const sqliteRows = Number((await inPod(onA, 'app-0', countSqlite)).split('\n')[1]);
   const postgresRows = Number((await inPod(onA, 'postgres-0', countPostgres)).split('|')[1]);
-  await a.sh('flotilla backup now');
+  await a.sh('flotilla backup now --expire');
   const backups = await listBackups(a);
 
   await t.test(
@@ -210,7 +210,7 @@ async function testBackups(t: Test): Promise<void> {
     'the backup fails for the claims on an unreachable node, and their older backups are not pruned',
     async (t) => {
       const heal = await w.pause();
-      t.match(await a.flotilla('backup', 'now'), {
+      t.match(await a.flotilla('backup', 'now', '--expire'), {
         code: 1,
         stderr: /claim default\/hooked was not backed up: .*can't be reached/,
       });

@@ -2,6 +2,7 @@
 import { type Command, Option } from 'commander';
 import type { PassphraseFlags, RecoverFlags, ScheduleFlags } from './backup.ts';
 import type {
+  BackupDeleteFlags,
   BackupListFlags,
   BackupPolicyFlags,
   BackupScheduleFlags,
@@ -43,7 +44,10 @@ function addBackupGroup(program: Command, context: ProgramContext): void {
     .description('set up, show or change scheduled restic backups of the store, keys, volumes and shared images')
     .option('--interval <duration>', 'time between backups; with 0, only `backup now` takes backups (initially 24h)')
     .option('--at <time>', 'time of day of a backup, as HH:MM in UTC, or `any` (initially any)')
-    .option('--keep <count>', 'number of backups to keep of the store and of each PersistentVolumeClaim (initially 7)')
+    .option(
+      '--keep <count>',
+      'number of scheduled backups to keep of the store and of each PersistentVolumeClaim (initially 7)',
+    )
     .option('--keep-weekly <count>', 'also keep the last backup of this many weeks (initially 0)')
     .option('--keep-monthly <count>', 'also keep the last backup of this many months (initially 0)')
     .option(
@@ -58,13 +62,19 @@ function addBackupGroup(program: Command, context: ProgramContext): void {
     )
     .action(async (flags: BackupScheduleFlags) => (await loadRepository()).schedule(flags, context));
   withMachineState(backup.command('now'))
-    .description('back up to the configured repository now; exits with 1 if the backup is incomplete')
-    .action(async (flags: StateFlags) => (await loadRepository()).now(flags, context));
+    .description('back up to the configured repository now; exits with 1 if the backup is incomplete or inconsistent')
+    .option('--expire', 'let this backup expire like a scheduled one (default: it stays until `backup delete`)')
+    .action(async (flags: StateFlags & { expire?: boolean }) => (await loadRepository()).now(flags, context));
+  withMachineState(backup.command('delete <id...>'))
+    .description('delete backups for good, by their IDs from `backup list`, after showing them')
+    .option('--run', 'also delete everything else that the same backup runs have stored')
+    .option('--yes', 'do not ask for confirmation')
+    .action(async (ids: string[], flags: BackupDeleteFlags) => (await loadRepository()).remove(ids, flags, context));
   withMachineState(backup.command('cancel'))
     .description('cancel the running backup, and let the pods that it has stopped start again')
     .action(async (flags: StateFlags) => (await loadRepository()).cancel(flags, context));
   for (const [policy, description] of [
-    ['accept', "stop warning that a PersistentVolumeClaim's backups may be inconsistent or partial"],
+    ['accept', "let a PersistentVolumeClaim's inconsistent or partial copies count as backups"],
     ['exclude', 'leave a PersistentVolumeClaim out of backups on purpose'],
   ] as const)
     withMachineState(backup.command(`${policy} <claim>`))
@@ -83,6 +93,7 @@ function addBackupGroup(program: Command, context: ProgramContext): void {
   withMachineState(backup.command('restore-namespace <name>'))
     .description("restore a namespace's missing objects and claims into the running cluster, after showing the plan")
     .option('--backup <id>', 'ID of the store backup, from `backup list` (default: the newest with this namespace)')
+    .option('--as <name>', 'restore into another namespace, to rehearse beside the original')
     .option('--overwrite', 'also revert existing objects, except pods, Jobs and the files of claims')
     .option('--dry-run', 'only show the plan')
     .option('--yes', 'do not ask for confirmation')
@@ -122,7 +133,10 @@ export function addVolumeRestore(volume: Command, context: ProgramContext): void
   withMachineState(volume.command('restore <claim>'))
     .description("restore a PersistentVolumeClaim's files from the backup repository; run this on a server")
     .option('-n, --namespace <name>', 'namespace of the PersistentVolumeClaim', 'default')
-    .option('--backup <id>', 'ID of the backup to restore, from `backup list` (default: the newest)')
+    .option(
+      '--backup <id>',
+      'ID of the backup to restore, from `backup list` (default: the newest consistent or accepted one)',
+    )
     .option('--as <name>', 'restore into a new claim with this name, and leave the original alone')
     .option(
       '--to <node>',

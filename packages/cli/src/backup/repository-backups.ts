@@ -7,6 +7,7 @@ import {
   type Catalog,
   type RepositoryAccess,
   type RepositoryFlags as RequiredFlags,
+  deleteBackups,
   describeSubject,
   oldestFirst,
   readRepositoryAccess,
@@ -48,6 +49,11 @@ export interface BackupScheduleFlags extends StateFlags, RepositoryFlags {
 export interface BackupPolicyFlags extends StateFlags {
   readonly namespace: string;
   readonly undo?: boolean;
+}
+
+export interface BackupDeleteFlags extends StateFlags {
+  readonly run?: boolean;
+  readonly yes?: boolean;
 }
 
 export interface BackupListFlags extends StateFlags, RepositoryFlags {
@@ -126,9 +132,11 @@ export function describeSchedule(
   return lines.join('\n');
 }
 
-export async function now(flags: StateFlags, program: ProgramContext): Promise<void> {
+export async function now(flags: StateFlags & { readonly expire?: boolean }, program: ProgramContext): Promise<void> {
   tuneForBackup();
-  const { failures, warnings } = await maintenance.backUpNow(machineContext(flags, program));
+  const { failures, warnings } = await maintenance.backUpNow(machineContext(flags, program), {
+    expires: flags.expire ?? false,
+  });
   for (const warning of warnings) program.screen.write(`! ${warning}\n`);
   if (failures.length > 0)
     throw new OperatingError('BACKUP_INCOMPLETE', ['the backup is not complete:', ...failures].join('\n  '));
@@ -142,6 +150,18 @@ export async function now(flags: StateFlags, program: ProgramContext): Promise<v
 export async function cancel(flags: StateFlags, program: ProgramContext): Promise<void> {
   const wasRunning = await maintenance.cancelBackup(machineContext(flags, program));
   program.screen.write(wasRunning ? 'The backup is cancelled.\n' : 'No backup is running.\n');
+}
+
+export async function remove(ids: readonly string[], flags: BackupDeleteFlags, program: ProgramContext): Promise<void> {
+  const confirm = async (plan: readonly string[]): Promise<void> => {
+    program.screen.write(`${plan.join('\n')}\n`);
+    if (flags.yes === true || (process.stdin.isTTY && (await askYesOrNo('Delete them?')))) return;
+    throw new OperatingError('NOT_CONFIRMED', 'nothing was deleted: --yes confirms the deletion');
+  };
+  await maintenance.withSession(machineContext(flags, program), (session) =>
+    deleteBackups(session, { ids, includesRuns: flags.run ?? false, confirm }),
+  );
+  program.screen.write('The backups are deleted.\n');
 }
 
 export async function setPolicy(
@@ -178,9 +198,9 @@ export function formatBackups({ backups, omissions }: Catalog, { output }: Pick<
   ]);
   if (output === 'json') {
     const items = entries.map(({ takenMs, clusterId: cluster, run, subject, outcome, copy }) => {
-      const { id, sizeBytes, isEmpty, caveat, isAccepted } = copy ?? {};
+      const { id, sizeBytes, isEmpty, caveat, isAccepted, occasion } = copy ?? {};
       const time = new Date(takenMs).toISOString();
-      return { id, time, cluster, run, ...subject, sizeBytes, isEmpty, outcome, caveat, isAccepted };
+      return { id, time, cluster, run, ...subject, sizeBytes, isEmpty, outcome, caveat, isAccepted, occasion };
     });
     return JSON.stringify(items, undefined, 2);
   }
@@ -190,7 +210,7 @@ export function formatBackups({ backups, omissions }: Catalog, { output }: Pick<
     timeText(takenMs),
     clusterId,
     ...(copy ? [copy.isEmpty ? 'empty' : sizeText(copy.sizeBytes), describeCopy(copy)] : ['-', outcome]),
-    describeSubject(subject),
+    `${describeSubject(subject)}${copy?.occasion === 'manual' ? ' (manual)' : ''}`,
   ]);
   const newest = new Map(backups.map((one) => [`${one.clusterId} ${describeSubject(one.subject)}`, one]));
   const warnings = [...newest.values()].flatMap((one) => warnAbout(one) ?? []).map((text) => `\n! ${text}`);

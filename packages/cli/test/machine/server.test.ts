@@ -82,16 +82,22 @@ void t.test(
     t.match(await backup('list'), /the store and the keys\n[^]*excluded +claim default\/db/);
 
     const archives = await addBusyClaim(api);
-    t.match(
-      await backup('now'),
-      /\n! the backup of claim shop\/log may be inconsistent.*\nThe backup is stored, but do not rely on the copies above\.\n$/,
-    );
+    t.match(await flotilla(onServer('backup now'), { env }), {
+      code: 1,
+      stderr: 'the backup is not complete:\n  the backup of claim shop/log may be inconsistent',
+    });
     const restore = 'volume restore log -n shop';
+    t.match(await failure(onServer(restore), { env }), 'has no consistent backup');
+    await backup('accept log -n shop');
     t.match(await failure(onServer(restore), { env }), '--replace');
     t.match(await failure(onServer(`${restore} --backup ffff`), { env }), 'ffff');
     archives.set(directoryName('log'), Buffer.from('2'));
     await output(onServer(`${restore} --replace`), { env });
     t.strictSame([...archives.values()].map(String), ['1']);
+
+    const [id = ''] = /^\w{8}(?= .*\(manual\))/m.exec(await backup('list')) ?? [];
+    t.match(await flotilla(onServer(`backup delete ${id}`), { env }), { code: 1, stderr: 'nothing was deleted' });
+    t.match(await backup(`delete ${id} --yes`), /: the store and the keys\nThe backups are deleted/);
 
     t.match(await backup('schedule --off'), /^Backups are off/);
     t.match(await failure(onServer('backup restore-namespace shop')), 'has no backup repository');

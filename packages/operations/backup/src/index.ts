@@ -1,4 +1,5 @@
 /** Backs up a running cluster into a restic repository, and restores claims and images from it. */
+export { type BackupDeletion, deleteBackups } from './deletion.ts';
 export { type RepositoryAccess, type RepositoryFlags, readRepositoryAccess, redactUrls } from './repository/access.ts';
 export {
   type Backup,
@@ -8,7 +9,7 @@ export {
   oldestFirst,
   shortId,
 } from './repository/catalog.ts';
-export { warnAbout } from './repository/caveats.ts';
+export { isRestorable, warnAbout } from './repository/caveats.ts';
 export { checkRepository } from './repository/check.ts';
 export { type ClusterBackups, chooseClaimBackup, chooseClusterBackups, describeBackup } from './repository/choice.ts';
 export {

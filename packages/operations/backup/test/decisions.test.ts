@@ -316,3 +316,16 @@ void t.test('planRetention lets no changed, partial, empty or small copy displac
     t.strictSame(forget, ['a1', 'receipt-a1'], names);
   }
 });
+
+void t.test(
+  'an inconsistent copy displaces no consistent one, and is restored only if named or accepted',
+  async (t) => {
+    const all = backups('a1 a2 a3 a4').map((one): Backup => (one.run > 2 ? { ...one, outcome: 'changed' } : one));
+    t.strictSame(planRetention({ backups: all, omissions: [], leftovers: [] }, { keep: 2, run: 9 }).forget, []);
+    const name = { namespace: 'default', name: 'a' };
+    t.equal(chooseClaimBackup(all, name).id, 'a2');
+    t.equal(chooseClaimBackup(all, name, 'a3').id, 'a3');
+    t.equal(chooseClaimBackup(all, name, undefined, [{ uid: 'a', backupPolicy: 'accept' }]).id, 'a4');
+    t.throws(() => chooseClaimBackup(all.slice(2), name), /no consistent backup: --backup a4/);
+  },
+);

@@ -31,6 +31,7 @@ import { createDirectory, describeFailure } from '@flotilla/linux/test/support/b
 import { changeBackupPolicy, claimBackupFindings, listClaims } from '@flotilla/volumes';
 import t, { type Test } from 'tap';
 import { WebSocketServer } from 'ws';
+import { deleteBackups } from '../dist/deletion.js';
 import { describeSubject } from '../dist/repository/catalog.js';
 import { warnAbout } from '../dist/repository/caveats.js';
 import { openRepository, probeRepository, readCatalog } from '../dist/repository/repository.js';
@@ -170,6 +171,7 @@ function addPod(
 }
 
 const named = (name: string) => ({ namespace: 'default', name });
+const runExpiring = (session: BackupSession) => runManualBackup(session, { expires: true });
 const flawless = { failures: [], warnings: [] };
 const freezing = { 'pre/command': 'freeze', 'post/command': 'thaw' };
 
@@ -232,10 +234,10 @@ t.test(
   async (t) => {
     const { session, access, archives, addData, backups } = await openCluster(t);
     await addData('db');
-    await runManualBackup(session);
+    await runExpiring(session);
     archives.set(directoryName('db'), Buffer.alloc(1536));
     said();
-    await runManualBackup(session);
+    await runExpiring(session);
     const lines = said();
     t.strictSame(
       [lines[2], ...lines.slice(4)],
@@ -247,10 +249,10 @@ t.test(
     );
     t.strictSame(await backups(), ['1 claim default/db', '2 the store and the keys', '2 claim default/db']);
     writeFileSync(`${access.location}/fail-forget`, 'already locked');
-    t.strictSame(await runManualBackup(session), flawless);
+    t.strictSame(await runExpiring(session), flawless);
     t.match(said().at(-1), /^old backups stay until the next run, because the repository is locked;/);
     writeFileSync(`${access.location}/fail-forget`, 'read-only');
-    t.strictSame((await runManualBackup(session)).failures, ['removing old backups: restic: read-only']);
+    t.strictSame((await runExpiring(session)).failures, ['removing old backups: restic: read-only']);
   },
 );
 
@@ -449,7 +451,7 @@ t.test('showProgress reports the progress of a long backup copy every ten second
   t.strictSame(said(), ['copying: 0.3 MB so far', 'copying: 0.5 MB so far']);
 });
 
-t.test('a copy whose files changed is marked in the list and in the status, until that is accepted', async (t) => {
+t.test('a copy whose files changed fails the run and is marked, until that is accepted', async (t) => {
   const { session, kubelet, addData, findings } = await openCluster(t);
   const copies = async () => (await listOwnBackups(session)).backups.filter(({ subject }) => subject.kind === 'claim');
   const warnings = async () => [...(await findings()), ...(await copies()).flatMap((one) => warnAbout(one) ?? [])];
@@ -457,7 +459,7 @@ t.test('a copy whose files changed is marked in the list and in the status, unti
   await runManualBackup(session);
   kubelet.answer = () => ({ changes: 'tar: ./rows: file changed as we read it' });
   const changed = /claim default\/db may be inconsistent, because files changed/;
-  t.match(await runManualBackup(session), { failures: { length: 0 }, warnings: [changed] });
+  t.match(await runManualBackup(session), { failures: [changed], warnings: { length: 0 } });
   t.strictSame(
     (await copies()).map(({ outcome }) => outcome),
     ['consistent', 'changed'],
@@ -466,7 +468,7 @@ t.test('a copy whose files changed is marked in the list and in the status, unti
   await changeBackupPolicy(session, named('db'), { policy: 'accept', undo: false });
   t.strictSame([await warnings(), await runManualBackup(session)], [[], flawless]);
   await changeBackupPolicy(session, named('db'), { policy: 'accept', undo: true });
-  t.equal((await warnings()).length, 2);
+  t.equal((await warnings()).length, 3);
 });
 
 t.test('a claim on foreign storage is recorded as failed until it is excluded', async (t) => {
@@ -502,9 +504,9 @@ t.test('a backup reports a partial or stale backup directory, and files that a r
 t.test('a damaged repository fails the run, keeps old backups, and has the same part read again', async (t) => {
   const { session, access, backups } = await openCluster(t);
   await putRecord('history', { verifiedPart: { index: 1, count: 5 } });
-  await runManualBackup(session);
+  await runExpiring(session);
   writeFileSync(`${access.location}/fail-check`, 'pack 12ab: does not exist');
-  await runManualBackup(session);
+  await runExpiring(session);
   t.match((await records()).history, {
     verifiedPart: { index: 2 },
     lastRun: { failures: [/it is damaged.*pack 12ab/] },
@@ -686,4 +688,31 @@ t.test('probeRepository notices a repository that was replaced or has vanished',
   t.match(await probe(), 'is not the repository that was set up');
   rmSync(`${access.location}/config`);
   t.match(await probe(), 'this machine has no repository');
+});
+
+t.test('a manual backup ends only by a confirmed deletion, and a jump of the clock expires none', async (t) => {
+  const { session, addData, backups } = await openCluster(t);
+  await addData('db');
+  const runs = async () => (await backups()).map((text) => text.charAt(0)).join('');
+  await runExpiring(session);
+  await runManualBackup(session);
+  await runManualBackup(session);
+  await runExpiring({ ...session, clock: { ...session.clock, wallMs: () => noon + 9_600 * hour } });
+  await runExpiring(session);
+  t.equal(await runs(), '1122334455');
+  await runExpiring(session);
+  t.equal(await runs(), '223366');
+  const ids = (await listOwnBackups(session)).backups.slice(0, 1).map(({ id }) => id);
+  await t.rejects(deleteBackups(session, { ids, includesRuns: true, confirm: () => Promise.reject(new Error('no')) }));
+  t.equal(await runs(), '223366');
+  await deleteBackups(session, { ids, includesRuns: true, confirm: async (plan) => void t.equal(plan.length, 3) });
+  t.equal(await runs(), '3366');
+});
+
+t.test('a copy is repeated once if the kubelet expects a better one', async (t) => {
+  const { session, kubelet, addData } = await openCluster(t);
+  await addData('db');
+  kubelet.answer = () => ({ changes: 'x', whyLive: 'a file was removed', isWorthRepeating: true });
+  t.match((await runManualBackup(session)).failures, [/\(a file was removed\): give its pods a backup hook/]);
+  t.strictSame(events, ['read db', 'read db']);
 });

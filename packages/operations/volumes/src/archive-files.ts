@@ -2,14 +2,17 @@
  * Implements `flotilla volume export` and `flotilla volume import`, which copy data between a PersistentVolumeClaim and
  * a local, optionally compressed tar archive.
  */
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { createReadStream, existsSync, statSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
+import { createReadStream, existsSync, lstatSync, realpathSync, renameSync, statSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
 import { addAbortSignal } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { OperatingError, errorCodeOf, readTail, writeOutputFile } from '@flotilla/base';
+import { type VolumeAnswers, nameKey } from '@flotilla/api-client';
+import { OperatingError, errorCodeOf, readTail, syncDirectory, writeOutputFile } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
-import { listDirectoryPods } from './claim-pods.ts';
+import { readBackupPolicy } from './backup-record.ts';
+import { getVolume } from './claim-state.ts';
 import type { ClaimName, VolumeContext } from './context.ts';
 import { readClaim } from './read-claim.ts';
 import { type Replaced, type Replacement, replaceClaim } from './replace-claim.ts';
@@ -33,9 +36,10 @@ const compressors = [
 const magicBytes = 6;
 
 /**
- * Writes a claim's data to an archive file. An existing file is replaced only once the new archive is complete. Errors
- * from `readClaim` are rethrown.
- * @throws OperatingError `ARCHIVE_FAILED` if the target directory is missing or compression fails
+ * Writes a claim's data to an archive file. An existing file is replaced only once the new archive is complete and
+ * consistent. Errors from `readClaim` are rethrown.
+ * @throws OperatingError `ARCHIVE_FAILED` if the target directory is missing or compression fails, or
+ *   `ARCHIVE_INCONSISTENT` after writing a live copy that the claim's backup policy does not accept
  */
 export async function exportClaim(
   context: VolumeContext,
@@ -45,12 +49,45 @@ export async function exportClaim(
   const target = resolve(archive);
   if (!existsSync(`${dirname(target)}/`))
     throw new OperatingError('ARCHIVE_FAILED', `there is no directory ${dirname(target)}: create it first`);
-  const user = (await listDirectoryPods(context, claim)).find(({ status }) => status?.phase === 'Running');
-  if (user) context.report(`Warning: pod ${user.metadata.name} uses the claim, so the archive may be inconsistent`);
-  const tar = withProgress(context, readClaim(context, claim, { node }));
-  if (archive === '-') return pipeline(tar, process.stdout, { end: false });
+  const isAccepted = readBackupPolicy(await getVolume(context, claim)) === 'accept';
+  let flaw: string | undefined;
+  const inspect = ({ changes, whyLive, whyNotRestorable }: VolumeAnswers['read']): void => {
+    if (whyNotRestorable !== undefined)
+      context.report(`Warning: an import will reject this archive, because ${whyNotRestorable}`);
+    if (changes !== '' && !isAccepted) flaw = whyLive ?? changes;
+  };
+  const tar = withProgress(context, readClaim(context, claim, { node, inspect }));
   const compressor = compressors.find(({ suffix }) => suffix.test(archive));
-  await writeOutputFile(target, compressor ? filter([compressor.program, '-c'], tar) : tar);
+  const content = compressor ? filter([compressor.program, '-c'], tar) : tar;
+  let keptAs = '';
+  if (archive === '-') await pipeline(tar, process.stdout, { end: false });
+  else if (isPlainFile(target)) keptAs = await writeOrSetAside(target, content, () => flaw === undefined);
+  else await writeOutputFile(target, content);
+  if (flaw === undefined) return;
+  const advice = `${keptAs && `The live copy is kept as ${keptAs}. `}For a consistent one, stop the claim's pods first`;
+  const text = `the archive of claim ${nameKey(claim)} may be inconsistent, because files changed during the copy (${flaw}). ${advice}`;
+  throw new OperatingError('ARCHIVE_INCONSISTENT', text);
+}
+
+/** Returns false for a device, a pipe, a descriptor and a dangling symlink. */
+function isPlainFile(path: string): boolean {
+  if (/^\/(dev\/(fd\/|std)|proc\/)/.test(path)) return false;
+  return statSync(path, { throwIfNoEntry: false })?.isFile() ?? !lstatSync(path, { throwIfNoEntry: false });
+}
+
+/** Writes a file, which gets the suffix `.inconsistent` unless it turns out to be sound. Returns its path. */
+async function writeOrSetAside(
+  target: string,
+  content: AsyncIterable<Uint8Array>,
+  isSound: () => boolean,
+): Promise<string> {
+  const file = existsSync(target) ? realpathSync(target) : target;
+  const draft = join(dirname(file), `.export-${randomUUID()}`);
+  await writeOutputFile(draft, content);
+  const final = isSound() ? file : `${file}.inconsistent`;
+  renameSync(draft, final);
+  await syncDirectory(dirname(file));
+  return final;
 }
 
 /**

@@ -38,14 +38,14 @@ const originAnnotation = 'flotilla.dev/origin-claim' satisfies Annotation<{
   writer: 'administrator';
   isPublic: false;
 }>;
-/** `exclude` leaves a claim out of backups, and `accept` silences the caveats of its copies. */
+/** `exclude` leaves a claim out of backups, and `accept` lets copies with a caveat count as backups. */
 export type BackupPolicy = 'exclude' | 'accept';
 
 /** The reasons why a stored copy may not bring its application back. */
 const caveats = {
   'files-changed': {
     cause: 'may be inconsistent, because files changed during the copy',
-    remedy: `give its pods a backup hook, or annotate the claim with ${stopPodsAnnotation}=true`,
+    remedy: `give its pods a backup hook (pre.hook.backup.velero.io/command), or annotate the claim with ${stopPodsAnnotation}=true`,
   },
   'not-stopped': {
     cause: 'may be inconsistent, because its pods could not be stopped',

@@ -1,6 +1,7 @@
 /** Reads the files of a PersistentVolumeClaim as a tar stream. Exports and backups both use this. */
 import { everyNode, nodeOfVolume } from '@flotilla/api';
-import { type VolumeAnswers, nameKey } from '@flotilla/api-client';
+import type { VolumeAnswers } from '@flotilla/api-client';
+import { listDirectoryPods } from './claim-pods.ts';
 import { findVolume, getVolume, sourceNode, surveyNodes } from './claim-state.ts';
 import { type ClaimName, type VolumeContext, unusableClaimError } from './context.ts';
 import { downloadVolume } from './kubelet-calls.ts';
@@ -10,14 +11,13 @@ interface ReadOptions {
   readonly node?: string | undefined;
   /** A top-level directory to archive instead of the whole volume. It is an error if its files change meanwhile. */
   readonly subdirectory?: string | undefined;
-  /** Receives what the kubelet has noticed, instead of warnings. It may throw to leave the archive incomplete. */
+  /** Receives what the kubelet has noticed, before the archive ends. It may throw to leave it incomplete. */
   readonly inspect?: (result: VolumeAnswers['read']) => void;
 }
 
 /**
- * Yields a claim's files as an uncompressed tar archive, with the file owners that pods see. Unchanged files always
- * produce the same bytes. The iteration throws unless the kubelet confirms the archive's end and its checksum. Files
- * that changed while they were read are reported as a warning.
+ * Yields a claim's files as an uncompressed tar archive, with the file owners that pods see. The iteration throws
+ * unless the kubelet confirms the archive's end and its checksum.
  * @throws OperatingError `VOLUME_UNUSABLE` if the claim has no readable data, or `VOLUME_TRANSFER_FAILED` if the
  *   download fails
  */
@@ -30,17 +30,16 @@ export async function* readClaim(
   const home = nodeOfVolume(volume) ?? everyNode;
   if (node !== undefined && home !== everyNode && home !== node)
     throw unusableClaimError(claim, `is on node ${home}, not on ${node}`);
-  const found = await findVolume(await surveyNodes(context), volume, sourceNode(claim, volume, node));
+  // All nodes of a local cluster have the directory, but only the pods' own node can freeze them.
+  const source =
+    sourceNode(claim, volume, node) ??
+    (await listDirectoryPods(context, claim)).find(({ status }) => status?.phase === 'Running')?.spec.nodeName;
+  const found = await findVolume(await surveyNodes(context), volume, source);
   if (found.state !== 'present')
     throw unusableClaimError(claim, found.problem ?? `has no files yet: no pod has used it on node ${found.node}`);
   yield* downloadVolume(context, { ...found, subdirectory }, (result) => {
-    const { changes, whyNotRestorable } = result;
-    if (subdirectory !== undefined && changes !== '')
+    if (subdirectory !== undefined && result.changes !== '')
       throw unusableClaimError(claim, `has files in ${subdirectory} that changed while they were read`);
-    if (inspect) return inspect(result);
-    if (whyNotRestorable !== undefined)
-      context.report(`Warning: an import will reject this archive, because ${whyNotRestorable}`);
-    if (changes !== '')
-      context.report(`Warning: files of claim ${nameKey(claim)} changed while they were read:\n${changes}`);
+    inspect?.(result);
   });
 }

@@ -319,7 +319,7 @@ void t.test(
 );
 
 void t.test(
-  'readClaim only warns if files change while it reads a whole volume, but fails if they change while it reads a requested subdirectory',
+  'readClaim goes on if files change while it reads a whole volume, but fails if they change while it reads a requested subdirectory',
   async (t) => {
     const c = await createVolumeCluster('a');
     c.kubelets.disk.set('a/pv-data_1/dump', 'sql');
@@ -330,7 +330,6 @@ void t.test(
     );
     c.kubelets.before['read'] = () => ({ changes: 'x' });
     t.equal(await text(readClaim(c.context, data)), 'old');
-    t.strictSame(c.reports, ['Warning: files of claim default/data changed while they were read:\nx']);
     t.equal(
       await describeFailure(text(readClaim(c.context, data, { subdirectory: 'dump' }))),
       `${unusable} has files in dump that changed while they were read`,
@@ -375,7 +374,6 @@ void t.test(
     c.kubelets.before['read'] = failing('broken');
     for (const name of ['x.gz.tar', 'x.tgz'])
       t.equal(await describeFailure(exportClaim(c.context, data, at(name))), 'VOLUME_TRANSFER_FAILED: node b: broken');
-    t.equal(c.reports[0], 'Warning: pod db uses the claim, so the archive may be inconsistent');
     t.equal(readFileSync(at('x.gz.tar').archive, 'utf8'), 'old', 'a failed export replaces nothing');
     t.strictSame(readdirSync(directory).sort(), ['in', 'link', 'target', 'x.gz.tar', 'x.tgz']);
     override(t, process.env, 'PATH', directory);
@@ -391,5 +389,19 @@ void t.test(
       writeFileSync(at('in').archive, Buffer.from(`${magic}0000`, 'hex'));
       t.equal(await describeFailure(importClaim(c.context, data, at('in'))), missing);
     }
+  },
+);
+
+void t.test(
+  'an inconsistent export fails and displaces no archive, unless the claim accepts such copies',
+  async (t) => {
+    const c = await createVolumeCluster('a');
+    const archive = join(createDirectory(t, { 'x.tar': 'sound' }), 'x.tar');
+    c.kubelets.before['read'] = () => ({ changes: 'x' });
+    await t.rejects(exportClaim(c.context, data, { archive }), { code: 'ARCHIVE_INCONSISTENT' });
+    t.strictSame([readFileSync(archive, 'utf8'), readFileSync(`${archive}.inconsistent`, 'utf8')], ['sound', 'old']);
+    await c.annotate('flotilla.dev/backup-policy', 'accept');
+    await exportClaim(c.context, data, { archive });
+    t.equal(readFileSync(archive, 'utf8'), 'old');
   },
 );

@@ -86,8 +86,8 @@ export async function withSession<T>(context: MachineContext, use: (session: Ser
 }
 
 /** Takes a backup into the repository, for `flotilla backup now`. */
-export function backUpNow(context: MachineContext): Promise<RunResult> {
-  return withSession(context, runManualBackup);
+export function backUpNow(context: MachineContext, { expires = false } = {}): Promise<RunResult> {
+  return withSession(context, (session) => runManualBackup(session, { expires }));
 }
 
 /** Runs `cancelRun` on this server, for `flotilla backup cancel`. */

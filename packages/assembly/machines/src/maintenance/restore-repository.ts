@@ -20,10 +20,12 @@ import {
   fillClaim,
   filterByCluster,
   findMissingImages,
+  isRestorable,
   readBackup,
   readCatalog,
   readClusterId,
   restoreImages,
+  shortId,
   warnAbout,
   withRestic,
   writeSettings,
@@ -219,11 +221,13 @@ async function finishRestore(session: Restoring, chosen: ClusterBackups, request
   const warnings: string[] = [];
   for (const claim of await listClaims(session)) {
     const subject = claimSubject(claim);
-    const backup = chosen.others.findLast(
+    const copies = chosen.others.filter(
       ({ subject: one }) => one.kind === 'claim' && one.uid === subject.uid && one.node === subject.node,
     );
+    const backup = copies.findLast((one) => isRestorable(one, [claim]));
+    const liveCopy = backup ? undefined : copies.at(-1);
     if (backup && claim.backupPolicy !== 'exclude') warnings.push(...listWarnings(backup, claim, chosen));
-    await attempt(describeSubject(subject), restoreOrExplain(session, claim, { backup, areOldMachinesOff }));
+    await attempt(describeSubject(subject), restoreOrExplain(session, claim, { backup, liveCopy, areOldMachinesOff }));
   }
   if (failures.length === 0 && areOldMachinesOff) rmSync(state.restoreProgress);
   else writeRestoreProgress(state, { oldNodeUids, isFinished: failures.length === 0 });
@@ -257,6 +261,13 @@ async function completeImages(session: Restoring, chosen: ClusterBackups): Promi
   return missing.length === 0 ? undefined : `lack ${missing.join(', ')}: run \`flotilla image load\` again`;
 }
 
+interface ClaimSituation {
+  readonly backup: Backup | undefined;
+  /** The last copy, if the claim has only inconsistent ones. */
+  readonly liveCopy: Backup | undefined;
+  readonly areOldMachinesOff: boolean;
+}
+
 /**
  * Restores a claim's volume to this server if that is possible and safe.
  * @returns why the claim was not restored, or undefined if it was restored or has no data to restore
@@ -264,12 +275,14 @@ async function completeImages(session: Restoring, chosen: ClusterBackups): Promi
 async function restoreOrExplain(
   session: Restoring,
   claim: ClaimInfo,
-  { backup, areOldMachinesOff }: { readonly backup: Backup | undefined; readonly areOldMachinesOff: boolean },
+  { backup, liveCopy, areOldMachinesOff }: ClaimSituation,
 ): Promise<string | undefined> {
   const { server, report } = session;
   const { namespace, name, node = server, state, isPerNode } = claim;
   const words = `${shellWord(name)} -n ${shellWord(namespace)}${isPerNode ? ` --node ${shellWord(node)}` : ''}`;
   const isExcluded = claim.backupPolicy === 'exclude';
+  if (liveCopy && !isExcluded && state !== 'present')
+    return `has no consistent backup, so its pods wait: \`flotilla volume restore ${words} --backup ${shortId(liveCopy)}\` restores its last live copy`;
   if (claim.awaitsData && !backup) return `has no backup, so its pods wait: ${describeRelease(claim)}`;
   if (claim.isLink || (state === 'unused' && (isExcluded || !backup))) return undefined;
   if (state === 'external') return "is in no backup, because its storage is not Flotilla's: its pods use what is there";

@@ -219,14 +219,14 @@ await t.test(
       t.strictSame([...onOne.values()].map(String), [rows, rows].map(String));
     });
 
-    await t.test('volume restore warns before it uses a copy whose files changed, and names the remedy', async (t) => {
+    await t.test('volume restore uses a copy whose files changed only if it is named, and warns', async (t) => {
       const [sound, marked] = ['outcome=consistent', 'outcome=changed","caveat=files-changed'];
       sh(`sed -i 's/${sound}/${marked}/' ${access.location}/data/*.json`);
       one.said();
-      await restoreClaim(
-        { namespace: 'default', name: 'db', backup: undefined, node: undefined, to: undefined, replace: true },
-        one,
-      );
+      const restore = (backup: string | undefined) =>
+        restoreClaim({ namespace: 'default', name: 'db', backup, node: undefined, to: undefined, replace: true }, one);
+      await t.rejects(restore(undefined), /has no consistent backup: --backup 00000005/);
+      await restore('00000005');
       t.match(one.said(), [/^Warning: .* files changed during the copy: give its pods a backup hook/, /^restoring/]);
       sh(`sed -i 's/${marked}/${sound}/' ${access.location}/data/*.json`);
     });
@@ -395,7 +395,7 @@ await t.test(
       t.ok([...onTwo.values()].some((archive) => archive.equals(rows)));
     });
 
-    await t.test('a restore names images that no backup has, and warns of changed or older claims', async (t) => {
+    await t.test('a restore names images that no backup has, and warns of partial or older claims', async (t) => {
       const { api } = founder();
       const [image] = await listSharedImages(two);
       const absent = (name: string) => JSON.stringify({ ...image, name, digest: `sha256:${'0'.repeat(64)}` });
@@ -403,14 +403,14 @@ await t.test(
       const exclusion = merge({ metadata: { annotations: { 'flotilla.dev/backup-policy': 'exclude' } } });
       await api.resource(persistentVolumes).patch({ name: 'pvc-each' }, exclusion);
       sh(`cd ${access.location}/data
-        sed -i 's/outcome=consistent/outcome=changed","caveat=files-changed/' *.json
+        sed -i 's/outcome=consistent/outcome=consistent","caveat=partial/' *.json
         sed -i 's/"run=/"run=1/' 0000000100000001.json`);
       writeFileSync(two.state.restoreProgress, '{"oldNodeUids":[],"isFinished":false}');
       const { outcome } = await restoreFromRepository(request, two);
       t.equal(outcome?.leftOut[0], 'the shared images lack a:1, b:1: run `flotilla image load` again');
       t.match(outcome?.warnings, {
         length: 2,
-        0: /^backup 00000005 of claim default\/db .*files changed during the copy/,
+        0: /^backup 00000005 of claim default\/db holds only its backup directory/,
         1: "claim default/db has only backup 00000005 of 2026-06-01T12:00:05Z, which is older than the store's",
       });
     });

@@ -55,6 +55,11 @@ export interface Receipt {
   readonly request?: string | undefined;
   /** The UID of the first claim that had the files, if they were restored or undeleted into the subject. */
   readonly origin?: string | undefined;
+  /**
+   * Set if the run does not count towards the retention limits. A `manual` backup never expires, and one after a
+   * `clock-jump` expires once enough others have followed it.
+   */
+  readonly occasion?: 'manual' | 'clock-jump' | undefined;
 }
 
 /** A claim that has data, but of which a run stored no copy. */
@@ -130,13 +135,14 @@ export function receiptTags(receipt: Receipt, { run, streamId }: StreamLabel): r
     footprint,
     request,
     origin,
+    occasion,
   } = receipt;
   const ofClaim = { allocated: footprint?.bytes, inodes: footprint?.inodes, request, origin };
-  return formatTags({ run, confirms: streamId, bytes, empty, outcome, caveat, accepted, ...ofClaim });
+  return formatTags({ run, confirms: streamId, bytes, empty, outcome, caveat, accepted, occasion, ...ofClaim });
 }
 
 function parseReceipt(tags: ReadonlyMap<string, string>): Receipt {
-  const [outcome, caveat] = [tags.get('outcome'), tags.get('caveat')];
+  const [outcome, caveat, occasion] = ['outcome', 'caveat', 'occasion'].map((key) => tags.get(key));
   return {
     sizeBytes: Number(tags.get('bytes')),
     isEmpty: tags.get('empty') === 'true',
@@ -145,6 +151,7 @@ function parseReceipt(tags: ReadonlyMap<string, string>): Receipt {
     ...(tags.has('inodes') && {
       footprint: { bytes: Number(tags.get('allocated')), inodes: Number(tags.get('inodes')) },
     }),
+    ...((occasion === 'manual' || occasion === 'clock-jump') && { occasion }),
     ...(tags.has('request') && { request: tags.get('request') }),
     ...(tags.has('origin') && { origin: tags.get('origin') }),
   };

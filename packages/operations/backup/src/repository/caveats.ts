@@ -1,13 +1,18 @@
-/** Warns about backups that may not bring their application back, unless the user has accepted that. */
+/** Keeps restores from, and warns about, backups that may not bring their application back, unless the user has accepted that. */
 import { type ClaimInfo, explainCaveat } from '@flotilla/volumes';
 import { type Backup, describeSubject, shortId } from './catalog.ts';
 
-type Claims = readonly Pick<ClaimInfo, 'uid' | 'backupPolicy'>[];
+export type Claims = readonly Pick<ClaimInfo, 'uid' | 'backupPolicy'>[];
 
 /** The present policy of the backup's claim decides. If that claim is gone, the policy at the time of the copy does. */
 export function isAccepted({ subject, isAccepted: wasAccepted = false }: Backup, claims: Claims): boolean {
   const claim = claims.find(({ uid }) => subject.kind === 'claim' && uid === subject.uid);
   return claim ? claim.backupPolicy === 'accept' : wasAccepted;
+}
+
+/** True if a restore may take the backup although nobody has named it by its ID. */
+export function isRestorable(backup: Backup, claims: Claims = []): boolean {
+  return backup.outcome !== 'changed' || isAccepted(backup, claims);
 }
 
 /** Returns a sentence that states the backup's caveat and its remedy, or undefined if no warning is needed. */

@@ -4,6 +4,7 @@
  */
 import { OperatingError, sizeText } from '@flotilla/base';
 import { type Backup, type ClaimSubject, describeSubject, shortId } from './catalog.ts';
+import { type Claims, isRestorable } from './caveats.ts';
 
 const notFound = (text: string): OperatingError => new OperatingError('BACKUP_NOT_FOUND', text);
 const ambiguous = (text: string): OperatingError => new OperatingError('BACKUP_AMBIGUOUS', text);
@@ -12,8 +13,8 @@ export function describeBackup(backup: Backup): string {
   return `backup ${shortId(backup)} of ${new Date(backup.takenMs).toISOString().replace(/\.\d+/, '')}`;
 }
 
-function findById(backups: readonly Backup[], id: string, what: string): Backup {
-  const [found, other] = backups.filter((one) => one.id.startsWith(id));
+export function findById(backups: readonly Backup[], id: string, what: string): Backup {
+  const [found, other] = backups.filter((one) => id !== '' && one.id.startsWith(id));
   if (other) throw ambiguous(`several backups begin with "${id}": give more digits`);
   if (!found) throw notFound(`${what} has no backup ${id}: see \`flotilla backup list\``);
   return found;
@@ -48,8 +49,8 @@ export function describeNamesakes(backups: readonly ClaimBackup[]): string {
 }
 
 /**
- * Returns the backup from which to restore a claim: the one with the given `id`, or else the newest. Backups of earlier
- * claims with the same name are also considered.
+ * Returns the backup from which to restore a claim: the one with the given `id`, or else the newest restorable
+ * one. Backups of earlier claims with the same name are also considered.
  * @param backups the backups of one cluster, oldest first
  * @throws OperatingError `BACKUP_NOT_FOUND` if no backup matches, or `BACKUP_AMBIGUOUS` if the user has to choose
  */
@@ -57,6 +58,7 @@ export function chooseClaimBackup(
   backups: readonly Backup[],
   claim: Pick<ClaimSubject, 'namespace' | 'name' | 'node'>,
   id?: string,
+  claims: Claims = [],
 ): Backup {
   const title = describeSubject({ kind: 'claim', uid: '', ...claim });
   const own = listClaimBackups(backups, claim);
@@ -69,12 +71,15 @@ export function chooseClaimBackup(
     );
   if (own.some(({ subject }) => subject.node !== newest.subject.node))
     throw ambiguous(`${title} has separate data on each node: choose one with --node`);
+  const chosen = own.findLast((one) => isRestorable(one, claims));
+  if (!chosen)
+    throw ambiguous(`${title} has no consistent backup: --backup ${shortId(newest)} restores its last live copy`);
   const withData = own.findLast(({ isEmpty }) => !isEmpty);
-  if (newest.isEmpty && withData) {
+  if (chosen.isEmpty && withData) {
     const advice = `choose with --backup ID; the last one with files is ${describeBackup(withData)}`;
-    throw ambiguous(`the newest backup of ${title}, ${shortId(newest)}, is empty: ${advice}`);
+    throw ambiguous(`the newest backup of ${title}, ${shortId(chosen)}, is empty: ${advice}`);
   }
-  return newest;
+  return chosen;
 }
 
 export interface ClusterBackups {

@@ -1,7 +1,7 @@
 /** Implements the retention policy, which decides which backups of a cluster are removed. */
 import { type Backup, type Catalog, seriesKey } from './catalog.ts';
 
-/** The counts apply separately to the store, the images and each claim. */
+/** The counts apply separately to the store, the images and each claim, and only to scheduled backups. */
 export interface RetentionPolicy {
   /** The number of newest backups to keep. */
   readonly keep: number;
@@ -55,18 +55,30 @@ export function planRetention(
   const runStartMs = new Map(backups.toReversed().map((one) => [one.run, one.takenMs]));
   const lastOfEach = (all: readonly Backup[], periodOf: (ms: number) => number, count: number): readonly Backup[] =>
     [...new Map(all.map((one) => [periodOf(runStartMs.get(one.run) ?? 0), one])).values()].reverse().slice(0, count);
-  const graded = [...series.values()].flatMap((all) =>
+  const counted = [...series.values()].map((all) => all.filter(({ occasion }) => occasion === undefined));
+  const graded = counted.flatMap((all) =>
     grades.map((hasGrade) => {
       const copies = all.filter(hasGrade);
       const count = Math.max(1, all.slice(-keep).filter(hasGrade).length);
       return { older: copies.slice(0, -count), newest: copies.slice(-count) };
     }),
   );
+  // The limits also apply to the restorable copies alone, so that a failed run displaces none of them.
+  const chosen = counted
+    .flatMap((all) => [all, all.filter(({ outcome, isAccepted }) => outcome !== 'changed' || isAccepted)])
+    .flatMap((all) => [
+      ...all.slice(-keep),
+      ...lastOfEach(all, weekOf, keepWeekly),
+      ...lastOfEach(all, monthOf, keepMonthly),
+    ]);
   const spared = [...new Set(graded.flatMap(({ older, newest }) => findSpared(older, newest)))];
-  const kept = new Set([...spared, ...graded.flatMap(({ newest }) => newest)]);
+  const kept = new Set([...spared, ...chosen, ...graded.flatMap(({ newest }) => newest)]);
   const expired = [...series.values()].flatMap((all) => {
-    const periodic = [...lastOfEach(all, weekOf, keepWeekly), ...lastOfEach(all, monthOf, keepMonthly)];
-    return all.filter((one) => !kept.has(one) && !periodic.includes(one));
+    const recent = all.filter(({ occasion, outcome }) => occasion === undefined && outcome !== 'changed').slice(-keep);
+    const firstRecentRun = recent.length < keep ? 0 : (recent[0]?.run ?? 0);
+    const isExtra = (one: Backup): boolean =>
+      one.occasion === 'manual' || (one.occasion === 'clock-jump' && one.run >= firstRecentRun);
+    return all.filter((one) => !kept.has(one) && !isExtra(one));
   });
   const keptRuns = (series.get('cluster') ?? []).filter((one) => !expired.includes(one)).map((one) => one.run);
   const abandoned = [...leftovers, ...omissions.filter((one) => !keptRuns.includes(one.run))].filter(

@@ -19,7 +19,7 @@ import {
 } from '@flotilla/volumes';
 import { type Backup, describeSubject, filterByCluster } from '../repository/catalog.ts';
 import { warnAbout } from '../repository/caveats.ts';
-import { chooseClaimBackup, describeBackup } from '../repository/choice.ts';
+import { chooseClaimBackup, describeBackup, listClaimBackups } from '../repository/choice.ts';
 import { readBackup, readCatalog } from '../repository/repository.ts';
 import { type Restic, withRestic } from '../repository/restic.ts';
 import { readClusterId } from '../run/run.ts';
@@ -33,7 +33,7 @@ export interface RestoreContext extends VolumeContext {
 export interface ClaimRestore extends ClaimName {
   /** The name of a new claim in the same namespace, which receives the files instead of the original. */
   readonly newName?: string | undefined;
-  /** A prefix of the ID of the backup to restore. Default: the newest backup of a claim with this name. */
+  /** A prefix of the ID of the backup to restore. Default: the newest consistent or accepted backup of a claim with this name. */
   readonly backup: string | undefined;
   /**
    * For a volume with separate data on each node, the node whose data is restored. For other volumes, this means the
@@ -57,8 +57,12 @@ export interface ClaimRestore extends ClaimName {
 export function restoreClaimFiles(session: BackupSession, request: ClaimRestore): Promise<void> {
   const { namespace, name, node, to, replace, newName } = request;
   return withOwnBackups(session, async (context, backups) => {
-    const backup = chooseClaimBackup(backups, { namespace, name, node }, request.backup);
-    const warning = warnAbout(backup, await listClaims(context, { namespace }));
+    const claims = await listClaims(context, { namespace });
+    const backup = chooseClaimBackup(backups, { namespace, name, node }, request.backup, claims);
+    const newest = listClaimBackups(backups, { namespace, name, node }).at(-1);
+    if (request.backup === undefined && newest && newest !== backup)
+      context.report(`Warning: the newer ${describeBackup(newest)} may be inconsistent, so only --backup restores it`);
+    const warning = warnAbout(backup, claims);
     if (warning !== undefined) {
       const sound = backups.findLast((one) => deepEqual(one.subject, backup.subject) && one.outcome === 'consistent');
       const other =
@@ -115,8 +119,8 @@ export async function fillClaim(
   const { subject, footprint, caveat, takenMs: copiedMs } = backup;
   // The archive is the larger figure if the files came from a compressing file system.
   const sizeBytes = Math.max(backup.sizeBytes, footprint?.bytes ?? 0);
-  const isRenamed = subject.kind === 'claim' && subject.name !== claim.name;
-  const title = `${describeSubject(subject)}${isRenamed ? ` as ${claim.name}` : ''}`;
+  const isRenamed = subject.kind === 'claim' && nameKey(subject) !== nameKey(claim);
+  const title = `${describeSubject(subject)}${isRenamed ? ` as ${subject.namespace === claim.namespace ? claim.name : nameKey(claim)}` : ''}`;
   const archive = (): AsyncIterable<Uint8Array> => {
     context.report(`restoring ${title} from ${describeBackup(backup)}`);
     return readBackup(context.restic, backup);

@@ -11,6 +11,7 @@ import {
 } from '@flotilla/api';
 import { describeRelease, readBackupPolicy, readOrigin } from '@flotilla/volumes';
 import type { Backup } from '../repository/catalog.ts';
+import { isRestorable } from '../repository/caveats.ts';
 import { describeBackup, describeNamesakes, listClaimBackups, originOf } from '../repository/choice.ts';
 
 export type DataSource = { readonly note: string } & (
@@ -29,6 +30,8 @@ export interface DataFacts {
   readonly backups: readonly Backup[];
   /** Whether the user has chosen the store's backup. */
   readonly isChosen: boolean;
+  /** Whether the claim goes into another namespace. Remedies must then not lead to the original. */
+  readonly isCopy?: boolean;
 }
 
 export function chooseDataSource(claim: PersistentVolumeClaim, facts: DataFacts): DataSource {
@@ -39,19 +42,33 @@ export function chooseDataSource(claim: PersistentVolumeClaim, facts: DataFacts)
   if (savedVolume && readBackupPolicy(savedVolume) === 'exclude')
     return { type: 'empty', note: 'it is excluded from backups, and starts empty' };
   const named = listClaimBackups(facts.backups, { namespace, name });
-  const newestByNode = new Map(
-    named.filter(({ subject }) => subject.uid === uid).map((backup) => [backup.subject.node, backup]),
-  );
+  const own = named.filter(({ subject }) => subject.uid === uid);
+  const claims =
+    savedVolume && readBackupPolicy(savedVolume) ? [{ uid: uid ?? '', backupPolicy: 'accept' as const }] : [];
+  const newestByNode = new Map(own.filter((one) => isRestorable(one, claims)).map((one) => [one.subject.node, one]));
   const backups = [...newestByNode.values()];
-  const choice = `its pods wait for \`flotilla volume restore ${shellWord(name)} -n ${shellWord(namespace)} --backup ID\``;
+  const choice = facts.isCopy
+    ? 'its pods wait for `flotilla volume import`'
+    : `its pods wait for \`flotilla volume restore ${shellWord(name)} -n ${shellWord(namespace)} --backup ID\``;
   const origin = (savedVolume && readOrigin(savedVolume)) ?? uid;
   const isAmbiguous = !facts.isChosen && named.some((one) => originOf(one) !== origin);
-  if (isAmbiguous || (backups.length === 0 && named.length > 0))
+  if (isAmbiguous || (own.length === 0 && named.length > 0))
     return { type: 'none', note: `other claims have had this name, so ${choice}:${describeNamesakes(named)}` };
-  if (backups.length > 0)
-    return { type: 'backups', backups, note: `its files come from ${backups.map(describeBackup).join(' and ')}` };
+  const live = own.findLast(({ subject }) => !newestByNode.has(subject.node));
+  if (live)
+    return { type: 'none', note: `even its last copy, ${describeBackup(live)}, may be inconsistent, so ${choice}` };
+  if (backups.length > 0) {
+    const skipped =
+      own.at(-1) === own.findLast((one) => backups.includes(one)) ? '' : ', because newer copies may be inconsistent';
+    return {
+      type: 'backups',
+      backups,
+      note: `its files come from ${backups.map(describeBackup).join(' and ')}${skipped}`,
+    };
+  }
   if (!claim.spec.volumeName && !awaitsData(claim)) return { type: 'empty', note: 'it had no volume yet' };
-  return { type: 'none', note: `it has no backup, so its pods wait: ${describeRelease({ namespace, name })}` };
+  const remedy = facts.isCopy ? choice : `its pods wait: ${describeRelease({ namespace, name })}`;
+  return { type: 'none', note: `it has no backup, so ${remedy}` };
 }
 
 function isRetainedFor(volume: PersistentVolume, { metadata }: PersistentVolumeClaim): boolean {

@@ -96,14 +96,17 @@ export async function copyGroup(context: GroupContext, group: readonly PlannedCl
   });
 }
 
-async function copyClaim(context: RunContext, { claim, subject, directory }: PlannedClaim): Promise<Result> {
+async function copyClaim(context: RunContext, planned: PlannedClaim, { isRepeated = false } = {}): Promise<Result> {
+  const { claim, subject, directory } = planned;
   let caveat: Mark['caveat'];
+  let reason: Mark['reason'];
+  let repeats = false;
   let footprint: Copy['footprint'];
   const open = (signal: AbortSignal): AsyncIterable<Uint8Array> =>
     readClaim({ ...context, signal }, subject, {
       node: subject.node,
       subdirectory: directory,
-      inspect({ changes, unmatchedName, whyNotRestorable, footprint: reported }) {
+      inspect({ changes, whyLive, isWorthRepeating, unmatchedName, whyNotRestorable, footprint: reported }) {
         // A node's answer must not be able to add tags in the repository.
         footprint = [reported?.bytes, reported?.inodes].every(Number.isSafeInteger) ? reported : undefined;
         if (whyNotRestorable !== undefined)
@@ -113,7 +116,8 @@ async function copyClaim(context: RunContext, { claim, subject, directory }: Pla
           context.report(`the backup directory of ${describeSubject(subject)} has no ${name} with the same owner`);
           caveat = 'partial';
         }
-        if (changes !== '') caveat = 'files-changed';
+        if (changes !== '') [caveat, reason] = ['files-changed', whyLive];
+        repeats = isWorthRepeating === true && !isRepeated;
       },
     });
   try {
@@ -125,8 +129,9 @@ async function copyClaim(context: RunContext, { claim, subject, directory }: Pla
     const copy = await copyToRepository(context, subject, (signal) =>
       limitGrowth(open(signal), () => measureClaim({ ...context, signal }, claim)),
     );
+    if (repeats) return await copyClaim(context, planned, { isRepeated: true });
     const request = spec.resources?.requests?.['storage'];
-    return { claim, copy: { ...copy, footprint, request, origin: claim.origin }, caveat };
+    return { claim, copy: { ...copy, footprint, request, origin: claim.origin }, caveat, reason };
   } catch (error) {
     return { claim, error };
   }

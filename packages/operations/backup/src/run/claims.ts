@@ -82,7 +82,9 @@ async function publishRecord(
     log.fail(`${title} was not backed up: ${reason}`, { isRecorded: volume !== undefined });
   if (record.caveat !== undefined && backupPolicy !== 'accept') {
     const { cause, remedy } = explainCaveat(record.caveat, claim);
-    log.warn(`the backup of ${title} ${cause}${reason === undefined ? '' : ` (${reason})`}: ${remedy}`);
+    const text = `the backup of ${title} ${cause}${reason === undefined ? '' : ` (${reason})`}: ${remedy}`;
+    if (record.outcome === 'changed') log.fail(text, { isRecorded: volume !== undefined });
+    else log.warn(text);
   }
   if (volume === undefined) return;
   const nodes = claims.filter(({ uid }) => uid === claim.uid).map((one) => claimSubject(one).node);

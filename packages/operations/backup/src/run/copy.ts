@@ -7,7 +7,7 @@ import type { BackupLock } from '../schedule/lock.ts';
 import type { BackupSession, ServerContext } from './session.ts';
 
 /** The context of one backup run. Its signal is aborted when the run is interrupted or the backup lock is lost. */
-export interface RunContext extends BackupSession, RunLabel {
+export interface RunContext extends BackupSession, RunLabel, Pick<Receipt, 'occasion'> {
   readonly lock: BackupLock;
   readonly restic: Restic;
   /** Shortens the time that a copy waits for a locked repository. */
@@ -61,8 +61,8 @@ export async function copyToRepository(
   }
 }
 
-export async function confirmCopy({ restic, report }: RunContext, copy: Copy): Promise<void> {
-  await confirmStream(restic, copy, copy);
+export async function confirmCopy({ restic, occasion, report }: RunContext, copy: Copy): Promise<void> {
+  await confirmStream(restic, copy, { ...copy, occasion });
   const size = copy.isEmpty
     ? 'it is empty'
     : `${megabytes(copy.sizeBytes)}, of which ${megabytes(copy.addedBytes)} are new`;

@@ -21,7 +21,7 @@ import {
   readRecords,
   recordKeys,
 } from '../schedule/records.ts';
-import { maxWaitMs } from '../schedule/timing.ts';
+import { hasClockJumped, maxWaitMs } from '../schedule/timing.ts';
 import { type RunLog, backUpClaims } from './claims.ts';
 import { type RunContext, confirmCopy, copyToRepository } from './copy.ts';
 import { backUpImages } from './images.ts';
@@ -32,7 +32,7 @@ type LockedSession = BackupSession & { readonly lock: BackupLock };
 
 export interface RunResult {
   readonly failures: readonly string[];
-  /** A message for each stored copy with a caveat that the user has not accepted. */
+  /** A message for each partial copy that the user has not accepted. */
   readonly warnings: readonly string[];
 }
 
@@ -55,21 +55,30 @@ export function readClusterId({ pki }: KeyDirectory): string {
 
 /**
  * Takes a backup for `flotilla backup now`, after waiting for any backup that is already in progress.
+ * @param options.expires whether the backup counts as a scheduled one. Default: it stays until a person deletes it.
  * @throws OperatingError `NO_REPOSITORY`, `BACKUPS_PAUSED`, `BACKUP_CANCELLED`, `BACKUP_LOCK_LOST`, and the errors of
  *   `openRepository`
  */
-export async function runManualBackup(session: BackupSession): Promise<RunResult> {
-  const { etcd, server, clock, signal, report } = session;
-  const records = await readRecords(etcd, session);
-  const { isPaused, interval } = requireSettings(records);
+export async function runManualBackup(session: BackupSession, { expires = false } = {}): Promise<RunResult> {
+  const { isPaused, interval } = requireSettings(await readRecords(session.etcd, session));
   if (isPaused) {
     const advice = `once the old cluster is off, run \`flotilla backup schedule --interval ${shellWord(interval)}\``;
     throw new OperatingError('BACKUPS_PAUSED', `backups are paused since the restore: ${advice}`);
   }
-  if (records.lockHolder !== undefined) report(`waiting for the backup on ${records.lockHolder} to end`);
+  return await withBackupLock(session, (locked, records) => runBackup(locked, records, { isManual: !expires }));
+}
+
+/** Runs `work` under the backup lock, after waiting for a backup that is in progress. */
+export async function withBackupLock<T>(
+  session: BackupSession,
+  work: (session: LockedSession, records: BackupRecords) => Promise<T>,
+): Promise<T> {
+  const { etcd, server, clock, signal, report } = session;
+  const { lockHolder } = await readRecords(etcd, session);
+  if (lockHolder !== undefined) report(`waiting for the backup on ${lockHolder} to end`);
   let lock: BackupLock | undefined;
   while (!(lock = await tryLock(etcd, server, signal))) await sleep(clock, lockPollMs, signal);
-  return await whileLocked(session, lock, runBackup);
+  return await whileLocked(session, lock, work);
 }
 
 /**
@@ -142,7 +151,11 @@ async function whileLocked<T>(
   }
 }
 
-async function runBackup(session: LockedSession, records: BackupRecords): Promise<RunResult> {
+async function runBackup(
+  session: LockedSession,
+  records: BackupRecords,
+  { isManual = false } = {},
+): Promise<RunResult> {
   const { lock, server, clock, state } = session;
   const [settings, { history }] = [requireSettings(records), records];
   return await withRestic(settings.access, session, async (restic) => {
@@ -173,7 +186,9 @@ async function runBackup(session: LockedSession, records: BackupRecords): Promis
       },
       warn: (text) => void warnings.push(text),
     };
-    const verified = await runSteps({ ...session, restic, clusterId, run }, settings, { log, verifiedPart });
+    const jump = hasClockJumped(settings, history, started.startedMs) ? 'clock-jump' : undefined;
+    const occasion = isManual ? 'manual' : jump;
+    const verified = await runSteps({ ...session, restic, clusterId, run, occasion }, settings, { log, verifiedPart });
     await lock.writeHistory({
       lastSuccessMs: failures.length === 0 ? started.startedMs : lastSuccessMs,
       verifiedPart: verified ?? verifiedPart,

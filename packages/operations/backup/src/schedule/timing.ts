@@ -49,6 +49,12 @@ function nextDueMs({ interval, at, sinceMs, alignedMs = sinceMs }: BackupSchedul
   return offsetMs + (Math.floor((afterMs - offsetMs) / periodMs) + 1) * periodMs;
 }
 
+/** True if the time since the last run can't be that of a schedule, because the clock has jumped or servers were off. */
+export function hasClockJumped({ interval }: ScheduleOptions, { lastRun }: BackupHistory, nowMs: number): boolean {
+  const [elapsedMs, intervalMs] = [nowMs - (lastRun?.startedMs ?? nowMs), durationMs(interval) || Infinity];
+  return elapsedMs < -retryMs || elapsedMs > 2 * intervalMs + 60 * minuteMs;
+}
+
 export interface Observation {
   readonly server: string;
   readonly nowMs: number;
