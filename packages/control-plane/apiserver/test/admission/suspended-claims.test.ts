@@ -21,7 +21,7 @@ t.test('deleting a claim warns only if a node has suspended it', async (t) => {
       metadata: { name },
       spec: { accessModes, resources: { requests: capacity }, volumeName: name },
     });
-    warnings.push((await admin.delete(`${claims}/${name}`)).headers['warning']);
+    warnings.push((await admin.remove(`${claims}/${name}`)).headers['warning']);
   }
   t.equal(warnings[0], undefined);
   t.match(warnings[1], /claim default\/hog has filled its disk.*volume purge/);
