@@ -12,7 +12,7 @@ import {
   compileLabelSelector,
 } from '@flotilla/api';
 import { type JsonObject, isRecord, errorMessageOf } from '@flotilla/base';
-import { stringify } from 'yaml';
+import { formatYaml } from '@flotilla/base/yaml';
 import { toFeed, isChart } from '../kinds/feed.ts';
 import { type HelmChart, type Override, type OverrideSet, byAge } from '../kinds/objects.ts';
 import { parseYaml } from '../kinds/yaml.ts';
@@ -116,7 +116,6 @@ function changeField(
   const documents = fieldFormat === 'JSON' ? [parseJson(text)] : parseYaml(text);
   if (documents.length > 1) throw new Error(`${path} has more than one YAML document`);
   const changed = change(documents[0]);
-  const value =
-    fieldFormat === 'JSON' ? JSON.stringify(changed) : stringify(changed, { compat: 'yaml-1.1', lineWidth: 0 });
+  const value = fieldFormat === 'JSON' ? JSON.stringify(changed) : formatYaml(changed);
   return applyJsonPatch(object, [{ op: 'replace', path, value }]);
 }
