@@ -20,6 +20,8 @@ import { testAnswers } from './dashboard/answers.ts';
 import { testBatch } from './dashboard/batch.ts';
 import { fitsScreens, linkIn, openDashboard, shows } from './dashboard/browser.ts';
 import { testChanges } from './dashboard/changes.ts';
+import { testDrafts } from './dashboard/drafts.ts';
+import { testPods } from './dashboard/pods.ts';
 
 /**
  * The number of pods in the test of large tables. Each row has more than four DOM elements, so a table that rendered
@@ -56,7 +58,7 @@ t.test(
       monitorGraceSeconds: 300,
     });
     const dashboard = await openDashboard(t, cluster);
-    const { link, page, dialog, crashes, kubectl, region, rows, follow, press } = dashboard;
+    const { link, page, crashes, kubectl, region, rows, follow, press } = dashboard;
 
     await t.test('the dashboard rejects requests that lack the secret token from its link', async (t) => {
       for (const path of ['/api/v1/secrets', `/${'x'.repeat(22)}/api/v1/secrets`]) {
@@ -124,6 +126,11 @@ t.test(
         await fitsScreens(t, page, 'terminal');
         await page.keyboard.press('Shift+Tab');
         t.equal(await page.evaluate('document.activeElement.ariaLabel'), 'Container', 'the keyboard is not trapped');
+        await page.locator('.xterm-screen').click();
+        await page.keyboard.type('exit\n');
+        await shows(t, page.locator('.xterm-rows'), 'The shell exited');
+        await press('Reconnect');
+        await shows(t, page.locator('.xterm-rows').filter({ hasNotText: 'exited' }), /[$#]/);
         await follow('Events');
         await shows(t, rows('Events'), 'FailedScheduling');
         await fitsScreens(t, page, 'events');
@@ -144,6 +151,8 @@ t.test(
     await testAnswers(t, dashboard);
     await testBatch(t, dashboard);
     await testChanges(t, dashboard);
+    await testDrafts(t, dashboard);
+    await testPods(t, dashboard);
 
     await t.test('the dashboard has only the permissions of the kubeconfig that it was started with', async (t) => {
       await kubectl('create serviceaccount guest');
@@ -157,17 +166,38 @@ t.test(
           buildKubeconfig({ clusterName: 'e2e', server, authority: tls?.ca ?? '', user: 'guest', credential }),
         ),
       );
-      await page.goto(await linkIn(startCommand(t, 'dashboard', '--kubeconfig', file, '-n', 'default')));
+      await page.goto(await linkIn(startCommand(t, 'dashboard', '--kubeconfig', file)));
+      await shows(t, page.locator('.tiles'), /Workloads healthy\d/);
+      await shows(t, region('Usage'), 'MiB used');
+      await until('no notice is left', () => page.getByRole('alert').count(), { equals: 0 });
+      await follow('Machines');
       await shows(t, region('Store'), /guest" cannot get path/);
-      await shows(t, region('Nodes'), /guest" cannot list resource "nodes"/);
+      await page.goto(page.url().replace(/#.*/, '#/Deployment/default/web/yaml?namespace=default'));
+      await shows(t, page.getByRole('status'), 'You may not change this');
+      t.equal(await page.locator('.heading button, a.create').count(), 0, 'it offers no action');
       await page.keyboard.press('3');
       await follow(/^web-\w+-\w+$/);
-      await follow('Terminal');
-      await shows(t, page.locator('.xterm-rows'), 'Could not open a shell');
-      await press('Delete');
-      await shows(t, dialog, 'Delete Pod web-');
-      await press('Delete');
-      await shows(t, dialog, /guest" cannot delete resource "pods"/);
+      await shows(t, page.locator('.tabs'), /Logs$/);
+
+      await kubectl('delete serviceaccount guest');
+      await shows(t, page.getByRole('alert'), 'no longer accepts the credentials');
+      t.match(await (await page.reload())?.text(), /^The cluster no longer accepts.*dashboard` again/);
+    });
+
+    await t.test('the dashboard shows nothing as healthy while the API server hangs, and recovers', async (t) => {
+      // The dashboard's proxy needs a process of its own, because it must not hang too.
+      await page.goto(await linkIn(startCommand(t, 'dashboard', '--kubeconfig', cluster.kubeconfig)));
+      await shows(t, page.locator('.tiles .good'), 'Nodes ready');
+      const pid = cluster.pidOf('apiserver-1');
+      process.kill(pid, 'SIGSTOP');
+      try {
+        await shows(t, page.getByRole('alert'), /not responding.*flotilla dashboard prints a new one/);
+        t.equal(await page.locator('main .good').count(), 0);
+        t.notMatch(await page.locator('main').textContent(), /All is well|Nothing is pending/);
+      } finally {
+        process.kill(pid, 'SIGCONT');
+      }
+      await shows(t, page.locator('.tiles .good'), 'Nodes ready');
     });
 
     await t.test(

@@ -18,7 +18,8 @@ export function addDashboardCommand(program: Command, { screen, env, signal }: P
         proxy.close();
         throw new OperatingError('DASHBOARD_UNUSABLE', problem);
       }
-      const place = command.getOptionValueSource('namespace') === 'cli' ? `#/?namespace=${flags.namespace}` : '';
+      const isChosen = command.getOptionValueSource('namespace') === 'cli' || flags.namespace !== 'default';
+      const place = isChosen ? `#/?namespace=${encodeURIComponent(flags.namespace)}` : '';
       screen.write(
         `${proxy.link}${place}\n\nAnyone who has this link has your permissions: keep it to yourself. Press Ctrl-C to stop.\n`,
       );

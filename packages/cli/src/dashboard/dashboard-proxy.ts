@@ -128,6 +128,10 @@ function relayResponse(call: ClientRequest, response: ServerResponse): void {
   response.on('close', () => call.destroy());
   call.on('error', (error) => refuse(response, 502, `The API server does not answer: ${error.message}`));
   call.on('response', (answer) => {
+    if (answer.statusCode === 401) {
+      const advice = `Renew them, and run \`${ownCommand} dashboard\` again.`;
+      return refuse(response, 401, `The cluster no longer accepts the credentials of this link. ${advice}`);
+    }
     // Every response except the dashboard's own page gets a Content-Security-Policy that forbids scripts. Pods' pages
     // are reachable through the API server's proxy, and a script in one could read the secret path prefix that grants
     // access to this proxy.

@@ -184,7 +184,8 @@ export type { PatchType, PatchRequest } from './patch/patch-object.ts';
 export { applyStrategicMergePatch } from './patch/strategic-merge-patch.ts';
 export { clashingHostPort, hostPortsOf } from './scheduling/host-ports.ts';
 export { type FitCheck, type FitRejection, fitRejection, findResourceShortage } from './pod/node-fit.ts';
-export { isFinished, restartsAfter } from './pod/lifecycle.ts';
+export { restartsAfter } from './pod/lifecycle.ts';
+export { isFinished } from './pod/phase.ts';
 export { isMirrorPod, mirrorPodAnnotation } from './pod/annotations.ts';
 export { type NamedObjects, namedObjects } from './pod/named-objects.ts';
 export { podResources } from './pod/total-requests.ts';
@@ -487,6 +488,7 @@ export {
   hubLabel,
   networkReport,
   nodeReport,
+  networkLabelPrefix,
   serviceLabel,
   starvationAnnotation,
 } from './metadata-keys.ts';

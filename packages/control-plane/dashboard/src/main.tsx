@@ -8,9 +8,10 @@ import { Menu, mainPages, pages } from './menu.tsx';
 import { type Route, linkTo, useRoute } from './objects/route.ts';
 import { KindPage } from './pages/kinds.tsx';
 import { ObjectPage } from './pages/object/page.tsx';
-import { Notice, Problems } from './parts/marks.tsx';
+import { Notice, Outage } from './parts/marks.tsx';
 import { NamespaceChoice } from './parts/namespace-choice.tsx';
 import { findServedResource, useDiscovery } from './server/discovery.ts';
+import { useMayCreate } from './server/use-permissions.ts';
 import { useUsage } from './server/use-usage.ts';
 
 function Dashboard(): VNode {
@@ -19,6 +20,7 @@ function Dashboard(): VNode {
   const discovery = useDiscovery();
   // Collect resource usage on every page, so that a chart already has past samples when it is first shown.
   useUsage(namespace);
+  const mayCreate = useMayCreate(namespace);
   const [isMenuOpen, setIsMenuOpen] = useState(false);
   const page = 'page' in place ? place.page : place.object.kind;
   const key = 'page' in place ? page : JSON.stringify(place.object);
@@ -36,9 +38,11 @@ function Dashboard(): VNode {
           <img src="icon.svg" alt="" width="24" height="24" /> Flotilla
         </strong>
         <NamespaceChoice namespace={namespace} onChoice={(chosen) => location.assign(linkTo({ page }, chosen))} />
-        <a class="create" href={linkTo({ page: 'create' })} aria-current={page === 'create' && 'page'}>
-          Create
-        </a>
+        {mayCreate && (
+          <a class="create" href={linkTo({ page: 'create' })} aria-current={page === 'create' && 'page'}>
+            Create
+          </a>
+        )}
         <button class="menu" aria-expanded={isMenuOpen} onClick={() => setIsMenuOpen(!isMenuOpen)}>
           Menu
         </button>
@@ -52,7 +56,17 @@ function Dashboard(): VNode {
           <ThemeSwitch />
         </footer>
       </header>
-      <main>{discovery.value ? <Content key={key} {...route} /> : <Problems readings={[discovery]} />}</main>
+      <main>
+        {discovery.problem !== undefined && (
+          <Notice tone="bad">
+            {discovery.problem} This page may be outdated. A link ends with the command that has printed it, and{' '}
+            <code>flotilla dashboard</code> prints a new one.
+          </Notice>
+        )}
+        <Outage.Provider value={discovery.problem !== undefined}>
+          {discovery.value && <Content key={key} {...route} />}
+        </Outage.Provider>
+      </main>
     </>
   );
 }

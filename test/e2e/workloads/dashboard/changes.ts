@@ -87,7 +87,7 @@ export async function testChanges(t: Test, dashboard: Dashboard): Promise<void> 
       await shows(t, region('Usage'), /30m requested.*MiB used96 MiB requested/);
       await region('Usage').locator('canvas').first().waitFor();
       await press('Scale');
-      await dialog.locator('input[value="3"]').fill('1');
+      await dialog.getByPlaceholder('now 3').pressSequentially('1');
       await confirm();
       await restartAndRollBack(t, 'deployment/web');
     },

@@ -1,11 +1,6 @@
-/** Functions that decide whether a pod has finished, and whether an exited container is restarted. */
+/** Decides whether an exited container is restarted. */
 import type { Container, Pod } from '../object.ts';
 import { dockerOptionsOf } from '../docker/options.ts';
-
-/** Returns true if the pod is in a terminal phase, from which it will never run again. */
-export function isFinished({ status }: Pick<Pod, 'status'>): boolean {
-  return status?.phase === 'Succeeded' || status?.phase === 'Failed';
-}
 
 /**
  * Returns true if an exited container should be restarted. The container's restart rules take precedence, then the

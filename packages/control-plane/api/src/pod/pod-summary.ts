@@ -4,7 +4,7 @@
  * reason why a container is waiting or has terminated, or that the pod is being deleted.
  */
 import { findCondition, isReady } from '../conditions.ts';
-import { isFinished } from './lifecycle.ts';
+import { isFinished } from './phase.ts';
 import type { Container, ContainerStateTerminated, ContainerStatus, Pod } from '../object.ts';
 import { age } from '../units/duration.ts';
 

@@ -6,7 +6,7 @@
 import { type Amounts, parseAmounts, combineAmounts, maxQuantity, toResourceList } from '../amounts.ts';
 import type { Container, KubeObject, PersistentVolumeClaim, Pod, PodSpec, ResourceList, Service } from '../object.ts';
 import { isBatchResource } from '../pod/qos.ts';
-import { isFinished } from '../pod/lifecycle.ts';
+import { isFinished } from '../pod/phase.ts';
 import { podResources } from '../pod/total-requests.ts';
 import { type Quantity, compareQuantities, parseQuantity } from '../units/quantity.ts';
 import type { Resource } from '../resource.ts';

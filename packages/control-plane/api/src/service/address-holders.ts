@@ -4,7 +4,7 @@
  */
 import { type AddressHolder, isInRanges, shortIpv6 } from '@flotilla/base';
 import type { Namespace, Node, Pod, Service } from '../object.ts';
-import { isFinished } from '../pod/lifecycle.ts';
+import { isFinished } from '../pod/phase.ts';
 import { type AllowList, judgeExternalIps, requestedExternalIps } from './external-ips.ts';
 
 /**

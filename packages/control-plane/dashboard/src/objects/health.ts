@@ -152,7 +152,10 @@ function jobHealth(job: Job): Health {
   if (failed) return failing(failed);
   if (conditionOf(job, 'Complete', 'True')) return { tone: 'done', word: 'Complete' };
   if (job.spec.suspend) return { tone: 'done', word: 'Suspended' };
-  return { tone: 'good', word: `${job.status?.succeeded ?? 0}/${job.spec.completions ?? 1} done` };
+  const { succeeded = 0, active = 0, ready = 0, failed: failures = 0 } = job.status ?? {};
+  // Without a ready pod, it is starting, or waits for an image or a node, or for its next attempt.
+  const isStuck = ready === 0 && active + failures > 0;
+  return { tone: isStuck ? 'waiting' : 'good', word: `${succeeded}/${job.spec.completions ?? 1} done` };
 }
 
 function replicaHealth(

@@ -1,6 +1,8 @@
 /** Filters, sorts and formats the rows of the dashboard's tables. */
 import type { Cell, KubeObject } from '@flotilla/api';
+import { labelTexts } from './endpoints.ts';
 import { assessHealth } from './health.ts';
+import { isKind } from './kinds.ts';
 
 export interface SortableColumn<T> {
   readonly title: string;
@@ -30,9 +32,23 @@ export function sortRows<T>(
   return (order?.direction === 'descending' ? keyed.reverse() : keyed).map(({ row }) => row);
 }
 
-/** Returns the text that a table filter searches by default: the object's kind, namespace, name and status. */
+/** Returns the text that a table filter searches by default: the object's identity, state, labels, node and addresses. */
 export function searchableText(object: KubeObject): string {
-  return [object.kind, object.metadata.namespace, object.metadata.name, assessHealth(object).word].join(' ');
+  const { namespace, name, labels } = object.metadata;
+  const ofPod = isKind(object, 'Pod') && [
+    object.spec.nodeName,
+    object.status?.podIP,
+    ...(object.status?.podIPs ?? []).map(({ ip }) => ip),
+  ];
+  const ofNode = isKind(object, 'Node') && object.status?.addresses?.map(({ address }) => address);
+  return [
+    object.kind,
+    namespace,
+    name,
+    assessHealth(object).word,
+    ...labelTexts(labels),
+    ...(ofPod || ofNode || []),
+  ].join(' ');
 }
 
 /** Returns the rows whose text contains every word of the filter, ignoring case. */

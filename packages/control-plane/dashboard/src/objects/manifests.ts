@@ -2,7 +2,8 @@
  * Parses the text on the Create page into individual manifests. The text can be YAML documents or JSON, and a List is
  * split into its items.
  */
-import { type Document, isMap, isSeq, parseAllDocuments, stringify } from 'yaml';
+import { formatYamlDocument } from '@flotilla/base/yaml';
+import { Document, isMap, isSeq, parseAllDocuments } from 'yaml';
 
 export interface Manifest {
   readonly apiVersion: string;
@@ -72,7 +73,7 @@ function toManifest(node: unknown, source: string | undefined): Manifest | strin
 function formatItem(node: unknown): string | undefined {
   try {
     // The `---` marker prevents the API server from mistaking a flow-style item, which starts with `{`, for JSON.
-    return `---\n${stringify(node, { schema: 'failsafe', lineWidth: 0 })}`;
+    return `---\n${formatYamlDocument(new Document(node, { schema: 'failsafe' }))}`;
   } catch (error) {
     if (error instanceof Error && error.message.startsWith('Unresolved alias')) return undefined;
     throw error;

@@ -5,7 +5,14 @@ import { parseManifests } from '../objects/manifests.ts';
 import { Editor } from '../parts/code.tsx';
 import { type Column, Table } from '../parts/list.tsx';
 import { Link, State } from '../parts/marks.tsx';
-import { type Outcome, checkManifests, createManifests, outcomeHealth, summarizeOutcomes } from '../server/create.ts';
+import {
+  type Outcome,
+  checkManifests,
+  createManifests,
+  isAllCreated,
+  outcomeHealth,
+  summarizeOutcomes,
+} from '../server/create.ts';
 import { typingPauseMs } from '../server/drafts.ts';
 import type { Scope } from '../server/use-objects.ts';
 
@@ -71,7 +78,7 @@ export function CreatePage({ namespace = 'default' }: Scope): VNode {
     // This signal is never aborted, so that leaving the page does not interrupt the creation halfway.
     const results = await createManifests(manifests, { namespace, earlier, signal: new AbortController().signal });
     earlier = draft.trim() === '' ? [] : [...earlier, ...results];
-    if (summarizeOutcomes(results).tone === 'good' && draft === text) edit('');
+    if (isAllCreated(results, earlier) && draft === text) edit('');
     setOutcomes(results);
     setIsCreating(false);
   };

@@ -1,5 +1,5 @@
 /** The page that lists Events, newest first. */
-import type { Event } from '@flotilla/api';
+import type { Event, KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { qualifiedKindName } from '../objects/kinds.ts';
 import { type Column, List } from '../parts/list.tsx';
@@ -44,15 +44,27 @@ const searchableText = ({ involvedObject, type, reason, message }: Event): strin
  */
 const revisionOf = ({ metadata }: Event): number => Number(metadata.resourceVersion);
 
-/** Lists Events, newest first. If `fields` selects the Events of one object, the Object column is omitted. */
-export function EventsPage(scope: Scope): VNode {
-  const reading = useObjects('Event', scope);
-  const events = reading.value?.toSorted((one, other) => revisionOf(other) - revisionOf(one)) ?? [];
+/**
+ * Returns false for an Event of an earlier object with the same name. A kubelet gives the name of its Node as the uid,
+ * and a uid of its own to a static pod.
+ */
+function isAbout({ metadata }: KubeObject, { involvedObject }: Event): boolean {
+  const uids = [undefined, '', metadata.uid, metadata.name, metadata.annotations?.['kubernetes.io/config.mirror']];
+  return uids.includes(involvedObject?.uid);
+}
+
+/** Lists Events, newest first. For the Events of one `object`, the Object column is omitted. */
+export function EventsPage({ namespace, object }: Scope & { readonly object?: KubeObject }): VNode {
+  const fields = object ? { 'involvedObject.kind': object.kind, 'involvedObject.name': object.metadata.name } : {};
+  const reading = useObjects('Event', { namespace, fields });
+  const events = (reading.value ?? [])
+    .filter((event) => !object || isAbout(object, event))
+    .sort((one, other) => revisionOf(other) - revisionOf(one));
   return (
     <List
       title="Events"
       objects={events}
-      columns={scope.fields ? columns.slice(1) : columns}
+      columns={object ? columns.slice(1) : columns}
       readings={[reading]}
       textOf={searchableText}
       empty="No recent events."

@@ -5,6 +5,7 @@
 import type { Cell, KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { labelTexts } from '../objects/endpoints.ts';
 import { cellText } from '../objects/listing.ts';
 import { linkTo } from '../objects/route.ts';
 import { type Column, List, ageColumn } from '../parts/list.tsx';
@@ -76,7 +77,9 @@ export function KindPage({ kind, namespace }: Scope & { readonly kind: string })
       objects={(rows ?? []).map(({ object, cells }) => ({ ...(object as KubeObject), cells }))}
       columns={[nameColumn, ...others]}
       readings={[reading]}
-      textOf={({ metadata, cells }) => [metadata.namespace, metadata.name, ...cells.map(cellText)].join(' ')}
+      textOf={({ metadata, cells }) =>
+        [metadata.namespace, metadata.name, ...labelTexts(metadata.labels), ...cells.map(cellText)].join(' ')
+      }
       empty={`No ${resource.title} found${namespace && resource.isNamespaced ? ` in ${namespace}` : ''}.`}
     >
       {columnDefinitions.some(({ priority }) => priority > 0) && <Switch label="Wide" onChange={setIsWide} />}

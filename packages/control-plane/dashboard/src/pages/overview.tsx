@@ -4,25 +4,30 @@
  */
 import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
+import { useContext } from 'preact/hooks';
 import { listServiceEndpoints } from '../objects/endpoints.ts';
 import { assessHealth } from '../objects/health.ts';
 import { controllerUidOf, topLevel } from '../objects/holdings.ts';
 import { linkTo } from '../objects/route.ts';
 import { Elections } from '../parts/elections.tsx';
 import { Findings } from '../parts/findings.tsx';
-import { List, ageColumn, nameColumn, stateColumn } from '../parts/list.tsx';
+import { List, ageColumn, nameColumn } from '../parts/list.tsx';
+import { Outage } from '../parts/marks.tsx';
 import { Members } from '../parts/members.tsx';
 import { Nodes } from '../parts/nodes.tsx';
+import { useStateColumn } from '../parts/pod-state.tsx';
 import { Usage } from '../parts/usage.tsx';
-import { lacksLeader, useElections } from '../server/use-leaders.ts';
+import { lacksLeader, useElections, useStore } from '../server/use-leaders.ts';
 import { type Scope, useObjects } from '../server/use-objects.ts';
 import { useWorkloads } from '../server/use-workloads.ts';
 
 const isWell = (object: KubeObject): boolean => ['good', 'done'].includes(assessHealth(object).tone);
+const createdAt = ({ metadata }: KubeObject): string => metadata.creationTimestamp ?? '';
 
 export function OverviewPage({ namespace }: Scope): VNode {
   const { workloads, pods, readings } = useWorkloads(namespace);
-  const nodes = useObjects('Node').value;
+  const { value: nodes, isForbidden: areNodesHidden } = useObjects('Node');
+  const [store, elections, stateColumn] = [useStore(), useElections(), useStateColumn(namespace)];
   const namespaces = useObjects('Namespace').value;
   const claims = useObjects('PersistentVolumeClaim', { namespace });
   const services = useObjects('Service', { namespace }).value;
@@ -32,21 +37,25 @@ export function OverviewPage({ namespace }: Scope): VNode {
     services?.map(
       (one) => one.spec.type === 'ExternalName' || listServiceEndpoints(one, slices).some(({ isReady }) => isReady),
     );
-  const leaderless = (useElections().value?.elections ?? []).filter(lacksLeader).map(({ name }) => name);
+  const leaderless = (elections.value?.elections ?? []).filter(lacksLeader).map(({ name }) => name);
   const isRead = readings.every(({ value }) => value);
   // Skip ReplicaSets that have a controller, because their Deployment already reports the same problems.
   const own = workloads.filter((workload) => workload.kind !== 'ReplicaSet' || !controllerUidOf(workload));
+  // A CronJob has no health of its own, so its newest Job counts.
+  const byAge = workloads.toSorted((one, other) => createdAt(one).localeCompare(createdAt(other)));
+  const newestJobs = new Map(byAge.filter(({ kind }) => kind === 'Job').map((job) => [controllerUidOf(job), job]));
+  const isWorkloadWell = (one: KubeObject): boolean => isWell(one) && isWell(newestJobs.get(one.metadata.uid) ?? one);
   const all = [nodes, namespaces, own, services, claims.value, pods].flatMap(
     (objects): readonly KubeObject[] => objects ?? [],
   );
   return (
     <>
       <div class="tiles">
-        <Tile title="Nodes ready" page="machines" checks={nodes?.map(isWell)} />
+        {!areNodesHidden && <Tile title="Nodes ready" page="machines" checks={nodes?.map(isWell)} />}
         <Tile
           title="Workloads healthy"
           page="workloads"
-          checks={isRead ? topLevel(workloads).map(isWell) : undefined}
+          checks={isRead ? topLevel(workloads).map(isWorkloadWell) : undefined}
         />
         <Tile title="Pods healthy" page="pods" checks={isRead ? pods.map(isWell) : undefined} />
         <Tile title="Services ready" page="Service" checks={serving} />
@@ -65,9 +74,9 @@ export function OverviewPage({ namespace }: Scope): VNode {
         }
       />
       <Usage pods={pods} namespace={namespace} />
-      <Members />
-      <Elections />
-      <Nodes />
+      {!store.isForbidden && <Members />}
+      {!elections.isForbidden && <Elections />}
+      {!areNodesHidden && <Nodes />}
     </>
   );
 }
@@ -75,12 +84,13 @@ export function OverviewPage({ namespace }: Scope): VNode {
 function Tile({
   title,
   page,
-  checks,
+  checks: known,
 }: {
   readonly title: string;
   readonly page: string;
   readonly checks: readonly boolean[] | undefined;
 }): VNode {
+  const checks = useContext(Outage) ? undefined : known;
   const passed = checks?.filter(Boolean).length;
   const tone = passed === checks?.length ? 'good' : 'waiting';
   return (

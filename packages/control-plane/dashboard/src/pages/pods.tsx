@@ -1,19 +1,19 @@
 /** The Pods page, and the pod list that other pages embed. */
 import type { Pod } from '@flotilla/api';
+import { podSummary } from '@flotilla/api/pod-summary';
 import type { VNode } from 'preact';
-import { type Column, List, ageColumn, nameColumn, stateColumn } from '../parts/list.tsx';
+import { type Column, List, ageColumn, nameColumn } from '../parts/list.tsx';
 import { Link } from '../parts/marks.tsx';
+import { useStateColumn } from '../parts/pod-state.tsx';
 import { useUsageColumns } from '../parts/usage.tsx';
 import { type Scope, useObjects } from '../server/use-objects.ts';
 import type { Workloads } from '../server/use-workloads.ts';
 
 const columns: readonly Column<Pod>[] = [
-  nameColumn,
-  stateColumn,
   {
     title: 'Restarts',
     isDetail: true,
-    cell: ({ status }) => status?.containerStatuses?.reduce((sum, { restartCount }) => sum + restartCount, 0),
+    cell: (pod) => podSummary(pod).restarts,
   },
   {
     title: 'Node',
@@ -29,12 +29,13 @@ const columns: readonly Column<Pod>[] = [
 ];
 
 export function PodList({ pods, readings, namespace }: Pick<Workloads, 'pods' | 'readings'> & Scope): VNode {
+  const stateColumn = useStateColumn(namespace);
   const usage = useUsageColumns(namespace, (pod: Pod) => [pod]);
   return (
     <List
       title="Pods"
       objects={pods}
-      columns={[...columns, ...usage, ageColumn]}
+      columns={[nameColumn, stateColumn, ...columns, ...usage, ageColumn]}
       readings={readings}
       empty="No pods found."
     />

@@ -5,6 +5,7 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { describeRequestError } from '../server/request.ts';
+import { type Permission, useIsAllowed } from '../server/use-permissions.ts';
 import type { Progress } from '../server/writes.ts';
 import { Notice } from './marks.tsx';
 
@@ -12,6 +13,8 @@ interface Props {
   readonly verb: string;
   /** The text that follows the verb in the dialog's question, e.g. `Pod web` in "Delete Pod web?". */
   readonly subject: string;
+  /** The button is shown only to a user who has this permission. */
+  readonly needs: Permission;
   readonly isDestructive?: boolean;
   readonly whyDisabled?: string | undefined;
   /**
@@ -22,9 +25,10 @@ interface Props {
   run(context: Progress & { readonly form: FormData }): Promise<void>;
 }
 
-export function Action(props: Props): VNode {
+export function Action(props: Props): VNode | null {
   const { verb, isDestructive, whyDisabled } = props;
   const [isOpen, setIsOpen] = useState(false);
+  if (!useIsAllowed(props.needs)) return null;
   return (
     <>
       <button

@@ -1,12 +1,13 @@
 /** Shows the findings of `flotilla status`, which the API server computes. */
 import { type Finding, type StatusReport, describeCoverage, isWorkloadFinding } from '@flotilla/api/findings';
 import type { VNode } from 'preact';
+import { useContext } from 'preact/hooks';
 import { findSubject } from '../server/discovery.ts';
 import { getJson } from '../server/request.ts';
 import { type Reader, useRepeated } from '../server/use-repeated.ts';
 import { Card } from './card.tsx';
 import { type Column, Table } from './list.tsx';
-import { Link, Problems, State } from './marks.tsx';
+import { Link, Outage, Problems, State } from './marks.tsx';
 
 const reader: Reader<StatusReport> = {
   // Poll infrequently, because each request makes every node probe its network.
@@ -36,14 +37,16 @@ const columns: readonly Column<Finding>[] = [
   { title: 'What to do', cell: ({ remedy }) => <small>{remedy}</small> },
 ];
 
-export function Findings(): VNode {
+export function Findings(): VNode | null {
   const reading = useRepeated('/flotilla/status', reader);
   // Hide the previous findings while requests fail, because they may no longer be true.
-  const findings = reading.problem === undefined ? reading.value?.findings : undefined;
+  const isCurrent = !useContext(Outage) && reading.problem === undefined;
+  const findings = isCurrent ? reading.value?.findings : undefined;
+  if (reading.isForbidden) return null;
   return (
     <Card title="Findings">
       <Problems readings={[reading]} />
-      {!findings && reading.problem === undefined && <p class="quiet">Checking the cluster…</p>}
+      {!findings && isCurrent && <p class="quiet">Checking the cluster…</p>}
       {findings?.length === 0 && <p class="quiet">All is well.</p>}
       {findings && findings.length > 0 && <Table columns={columns} rows={findings} keyOf={({ cause }) => cause} />}
       {findings && reading.value && <p class="quiet">{describeCoverage(reading.value)}</p>}

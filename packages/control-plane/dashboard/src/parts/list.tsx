@@ -4,12 +4,12 @@
  */
 import type { KubeObject } from '@flotilla/api';
 import type { ComponentChildren, VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useContext, useState } from 'preact/hooks';
 import { assessHealth } from '../objects/health.ts';
 import { objectKeyOf, referenceTo } from '../objects/kinds.ts';
 import { type Order, type SortableColumn, filterRows, searchableText, sortRows } from '../objects/listing.ts';
 import type { Reading } from '../server/use-repeated.ts';
-import { Age, Link, Name, Problems, State } from './marks.tsx';
+import { Age, Link, Name, Outage, Problems, State } from './marks.tsx';
 
 export interface Column<T> extends SortableColumn<T> {
   /** True if the column is hidden on narrow screens. */
@@ -44,7 +44,7 @@ interface Props<T> {
   readonly readings: readonly Reading<unknown>[];
   /** The message to show if there are no objects. */
   readonly empty: string;
-  /** Returns the text of an object that the filter searches. Default: its kind, namespace, name and state. */
+  /** Returns the text of an object that the filter searches. Default: `searchableText`. */
   readonly textOf?: (object: T) => string;
   /** The number of rows on each page of the table. Default: 50. */
   readonly rowsPerPage?: number;
@@ -54,12 +54,19 @@ interface Props<T> {
 
 export function List<T extends KubeObject>(props: Props<T>): VNode {
   const { title, objects, columns, readings, empty, textOf = searchableText, rowsPerPage = 50 } = props;
-  const [view, setView] = useState({ filter: '', page: 0 });
+  // The browser's history keeps the filters of each visit, so that they return with the back button.
+  const filters = history.state as Readonly<Record<string, string>> | null;
+  const [view, setView] = useState({ filter: filters?.[title] ?? '', page: 0 });
+  const filterBy = (filter: string): void => {
+    history.replaceState({ ...(history.state as object), [title]: filter }, '');
+    setView({ filter, page: 0 });
+  };
   const [order, setOrder] = useState<Order>();
   const found = filterRows(objects, view.filter, textOf);
   const pages = Math.ceil(found.length / rowsPerPage);
   const page = Math.min(view.page, pages - 1);
   const isWhole = readings.every(({ value }) => value !== undefined);
+  const isOutage = useContext(Outage);
   return (
     <section aria-label={title}>
       <div class="bar">
@@ -72,7 +79,8 @@ export function List<T extends KubeObject>(props: Props<T>): VNode {
           type="search"
           aria-label={`Filter ${title}`}
           placeholder="Filter"
-          onInput={(event) => setView({ filter: event.currentTarget.value, page: 0 })}
+          value={view.filter}
+          onInput={(event) => filterBy(event.currentTarget.value)}
         />
       </div>
       <Problems readings={readings} />
@@ -85,7 +93,7 @@ export function List<T extends KubeObject>(props: Props<T>): VNode {
           onOrder={setOrder}
         />
       )}
-      {found.length === 0 && isWhole && (
+      {found.length === 0 && isWhole && !isOutage && (
         <p class="quiet">{objects.length === 0 ? empty : 'Nothing matches the filter.'}</p>
       )}
       {pages > 1 && (

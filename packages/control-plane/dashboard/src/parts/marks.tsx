@@ -3,14 +3,17 @@
  * notices.
  */
 import type { KubeObject, Pod } from '@flotilla/api';
-import type { ComponentChildren, VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { type ComponentChildren, type VNode, createContext } from 'preact';
+import { useContext, useEffect, useState } from 'preact/hooks';
 import { type ResourceName, amountText } from '../objects/amounts.ts';
 import { type Health, assessHealth } from '../objects/health.ts';
 import { type Reference, referenceTo } from '../objects/kinds.ts';
 import { formatAge } from '../objects/listing.ts';
 import { linkTo } from '../objects/route.ts';
 import type { Reading } from '../server/use-repeated.ts';
+
+/** True while the API server does not answer. What the page has read may then be outdated, so nothing looks healthy. */
+export const Outage = createContext(false);
 
 export function Link({ to }: { readonly to: Reference }): VNode {
   return <a href={linkTo({ object: to, tab: 'summary' })}>{to.name}</a>;
@@ -30,6 +33,7 @@ export function Name({ of }: { readonly of: KubeObject }): VNode {
 }
 
 export function State({ tone, word, why }: Health): VNode {
+  if (useContext(Outage) && tone === 'good') return <span class="state done">Unknown</span>;
   return (
     <>
       {word && <span class={`state ${tone}`}>{word}</span>}
@@ -58,11 +62,17 @@ const urgency = ['bad', 'waiting', 'good', 'done'];
  */
 export function Squares({ pods = [] }: { readonly pods: readonly Pod[] | undefined }): VNode {
   const all = pods.map((pod) => ({ object: referenceTo(pod), ...assessHealth(pod) }));
+  const isOutage = useContext(Outage);
   all.sort((one, other) => urgency.indexOf(one.tone) - urgency.indexOf(other.tone));
   return (
     <div class="squares">
       {all.slice(0, maxSquares).map(({ object, tone, word }) => (
-        <a class={tone} href={linkTo({ object, tab: 'summary' })} title={`${object.name}: ${word}`} tabIndex={-1} />
+        <a
+          class={isOutage ? 'done' : tone}
+          href={linkTo({ object, tab: 'summary' })}
+          title={`${object.name}: ${word}`}
+          tabIndex={-1}
+        />
       ))}
       {all.length > maxSquares && <small>+{all.length - maxSquares}</small>}
     </div>
@@ -70,7 +80,8 @@ export function Squares({ pods = [] }: { readonly pods: readonly Pod[] | undefin
 }
 
 export function Problems({ readings }: { readonly readings: readonly Reading<unknown>[] }): VNode {
-  const problems = new Set(readings.flatMap(({ problem }) => problem ?? []));
+  // An outage has one notice, at the top of the page.
+  const problems = new Set(useContext(Outage) ? [] : readings.flatMap(({ problem }) => problem ?? []));
   return (
     <>
       {[...problems].map((problem) => (

@@ -1,5 +1,6 @@
 /** The namespace selector. A user who is not allowed to list namespaces gets a text field instead of a drop-down. */
 import type { VNode } from 'preact';
+import { useEffect } from 'preact/hooks';
 import { useObjects } from '../server/use-objects.ts';
 
 interface Props {
@@ -12,12 +13,17 @@ interface Props {
 }
 
 export function NamespaceChoice({ namespace = '', onChoice }: Props): VNode {
-  const { value: all, problem } = useObjects('Namespace');
-  if (problem && !all) {
+  const { value: all, isForbidden } = useObjects('Namespace');
+  // Such a user can rarely read all namespaces, so begin where kubectl would.
+  useEffect(() => {
+    if (isForbidden && namespace === '') onChoice('default');
+  }, [isForbidden]);
+  if (isForbidden) {
     return (
       <input
         aria-label="Namespace"
         placeholder="Namespace"
+        key={namespace}
         defaultValue={namespace}
         onChange={(event) => onChoice(event.currentTarget.value)}
       />

@@ -4,7 +4,7 @@
  */
 import type { LogSource, TimedLine } from '../objects/log-sources.ts';
 import { pathTo } from './discovery.ts';
-import { describeRequestError, openSocket, fetchFromServer } from './request.ts';
+import { describeRequestError, explainLogRefusal, openSocket } from './request.ts';
 import { removeTerminalEscapes } from './use-log.ts';
 
 export const linesPerContainer = 1_000;
@@ -88,7 +88,7 @@ export class ContainerLog {
   }
 
   async #explainRefusal(path: string, socket: WebSocket): Promise<void> {
-    const problem = await findProblem(path);
+    const problem = await explainLogRefusal(path).catch(describeRequestError);
     if (!this.isClosed && this.#socket === socket) this.#report(problem);
   }
 
@@ -121,18 +121,5 @@ export class ContainerLog {
       time,
       timeMs: Math.max(timeMs || 0, this.#lines.at(-1)?.timeMs ?? 0),
     });
-  }
-}
-
-/**
- * Repeats a log request over plain HTTP and returns its error message. This is needed because browsers do not expose
- * why a WebSocket was rejected.
- */
-async function findProblem(path: string): Promise<string> {
-  try {
-    await fetchFromServer(`${path}&tailLines=0`);
-    return 'The server refused a websocket for a log.';
-  } catch (error) {
-    return describeRequestError(error);
   }
 }

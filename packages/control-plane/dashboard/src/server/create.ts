@@ -162,6 +162,14 @@ const looks: Readonly<Record<Outcome['state'], Health>> = {
 
 export const outcomeHealth = ({ state, message }: Outcome): Health => ({ ...looks[state], why: message });
 
+/** Returns true if one of the attempts has created each object. Otherwise its text is not in the cluster. */
+export function isAllCreated(outcomes: readonly Outcome[], attempts: readonly Outcome[]): boolean {
+  const keyOf = ({ manifest, namespace }: Outcome): string =>
+    `${namespace} ${manifest.yaml.replace(/^---/, '').trim()}`;
+  const created = new Set(attempts.filter(({ state }) => state === 'created').map(keyOf));
+  return outcomes.every((outcome) => created.has(keyOf(outcome)));
+}
+
 /** Returns a one-line summary of all outcomes of a dry run or a creation. */
 export function summarizeOutcomes(outcomes: readonly Outcome[]): Pick<Health, 'tone'> & { readonly text: string } {
   const count = (...states: readonly Outcome['state'][]): number =>

@@ -1,12 +1,13 @@
 /**
- * Handles drafts, which are unsaved YAML edits of an object. It validates a draft with a dry run, and rebases it if
- * only the object's status has changed in the meantime.
+ * Handles drafts, which are unsaved YAML edits of an object. It validates a draft with a dry run, and keeps it from
+ * overwriting what others have changed in the meantime.
  */
 import type { KubeObject } from '@flotilla/api';
-import { stringify } from 'yaml';
+import { formatYaml as formatValue } from '@flotilla/base/yaml';
 import { qualifiedKindName } from '../objects/kinds.ts';
+import { mergeChanges, readVersion, withVersion } from '../objects/merge.ts';
 import { findServedResource } from './discovery.ts';
-import { describeRequestError } from './request.ts';
+import { Rejection, describeRequestError } from './request.ts';
 import { replaceObject } from './writes.ts';
 
 /** Debounce delay in milliseconds. A draft is validated once the user has stopped typing for this long. */
@@ -16,6 +17,8 @@ export interface Draft {
   readonly text: string;
   /** The version of the object from which the user started editing. */
   readonly base: KubeObject;
+  /** The fields in which a merge has kept the user's value instead of somebody else's. */
+  readonly conflicts?: readonly string[];
 }
 
 export interface Verdict {
@@ -23,14 +26,12 @@ export interface Verdict {
   readonly text: string;
   /** The object as the API server would store it, if the dry run succeeded. */
   readonly result?: KubeObject;
+  /** Set if the server gave no verdict, so that the check must be repeated. */
+  readonly isUnanswered?: true;
 }
 
-/**
- * Formats a value as YAML 1.1, which Kubernetes reads, so strings such as `yes` are quoted. Keys are sorted as in
- * kubectl, so that a diff never shows reordered keys.
- */
-export const formatYaml = (value: unknown): string =>
-  stringify(value, { compat: 'yaml-1.1', lineWidth: 0, sortMapEntries: true });
+/** Formats a value as YAML. Keys are sorted as in kubectl, so that a diff never shows reordered keys. */
+export const formatYaml = (value: unknown): string => formatValue(value, { sortsKeys: true });
 
 /**
  * Returns the part of an object that an update can change, without server-managed metadata or a status that is a
@@ -45,14 +46,26 @@ export function writablePart(object: KubeObject): unknown {
   };
 }
 
+/** Returns true if somebody has changed more than the status of the object, which changes constantly. */
+export function isOvertaken({ base }: Draft, current: KubeObject): boolean {
+  return formatYaml(writablePart(base)) !== formatYaml(writablePart(current));
+}
+
 /**
- * Returns the draft's text with the current resourceVersion if only the object's status has changed, which happens
- * constantly. After any other change the text is returned as it is, so that the update fails with a conflict.
+ * Returns the text to send for a draft. It always has a resourceVersion, so that the update fails with a conflict if it
+ * would overwrite a change that the user has not seen.
  */
-export function rebaseDraft({ text, base }: Draft, current: KubeObject): string {
-  if (formatYaml(writablePart(base)) !== formatYaml(writablePart(current))) return text;
-  const lineOf = ({ metadata }: KubeObject): string => `\n  resourceVersion: "${metadata.resourceVersion}"`;
-  return text.replace(lineOf(base), lineOf(current));
+export function rebaseDraft(draft: Draft, current: KubeObject): string {
+  const { text, base } = draft;
+  if (![base.metadata.resourceVersion, ''].includes(readVersion(text))) return text;
+  return withVersion(text, (isOvertaken(draft, current) ? base : current).metadata.resourceVersion ?? '') ?? text;
+}
+
+/** Adds to a draft what others have changed meanwhile. Returns undefined if its text is not valid YAML. */
+export function mergeDraft({ text, base }: Draft, current: KubeObject): Draft | undefined {
+  const merged = mergeChanges(text, { base: writablePart(base), current: writablePart(current) });
+  const versioned = merged && withVersion(merged.text, current.metadata.resourceVersion ?? '');
+  return merged && { text: versioned ?? merged.text, base: current, conflicts: merged.conflicts };
 }
 
 export async function checkDraft(draft: Draft, current: KubeObject): Promise<Verdict> {
@@ -63,6 +76,7 @@ export async function checkDraft(draft: Draft, current: KubeObject): Promise<Ver
       ? { tone: 'waiting', text: `${text} Warnings: ${warnings}`, result }
       : { tone: 'good', text, result };
   } catch (error) {
-    return { tone: 'bad', text: describeRequestError(error) };
+    const isAnswered = error instanceof Rejection && error.code < 500 && error.code !== 429;
+    return { tone: 'bad', text: describeRequestError(error), ...(!isAnswered && { isUnanswered: true }) };
   }
 }

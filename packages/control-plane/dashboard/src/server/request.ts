@@ -20,13 +20,20 @@ export class Rejection extends Error {
  */
 export const serverUrl = (path: string): URL => new URL(`..${path}`, location.href);
 
+/** How long a response may take to begin. A write can wait for webhooks, and the status for its checks. */
+const patienceMs = (path: string, { method = 'GET' }: RequestInit): number =>
+  method !== 'GET' || path === '/flotilla/status' ? 60_000 : 10_000;
+
 /**
  * Sends a request to the API server and returns the successful response.
  * @throws Rejection if the response has an error status
- * @throws TypeError if the server is unreachable
+ * @throws TypeError if the server is unreachable, or DOMException if it does not answer in time
  */
 export async function fetchFromServer(path: string, options: RequestInit = {}): Promise<Response> {
-  const response = await fetch(serverUrl(path), options);
+  const deadline = new AbortController();
+  const timer = setTimeout(() => deadline.abort(), patienceMs(path, options));
+  const signal = AbortSignal.any([deadline.signal, options.signal ?? []].flat());
+  const response = await fetch(serverUrl(path), { ...options, signal }).finally(() => clearTimeout(timer));
   if (response.ok) return response;
   const isStatus = response.headers.get('content-type')?.includes('json') === true;
   const message = isStatus ? ((await response.json()) as { message: string }).message : await response.text();
@@ -41,7 +48,24 @@ export function openSocket(path: string, protocols: string[] = []): WebSocket {
   return new WebSocket(serverUrl(path).href.replace(/^http/, 'ws'), protocols);
 }
 
+/** Resolves when the socket has closed. The signal closes it. */
+export async function untilClosed(socket: WebSocket, signal: AbortSignal): Promise<void> {
+  const close = (): void => socket.close();
+  signal.addEventListener('abort', close);
+  await new Promise((resolve) => socket.addEventListener('close', resolve));
+  signal.removeEventListener('abort', close);
+}
+
 /** Returns a message for the user that describes why a request failed. */
 export function describeRequestError(error: unknown): string {
   return error instanceof Rejection ? error.message : 'The API server is not responding.';
+}
+
+/**
+ * Repeats the request of a log over plain HTTP, and throws its error. Browsers do not expose why a WebSocket was
+ * rejected.
+ */
+export async function explainLogRefusal(path: string): Promise<never> {
+  await fetchFromServer(`${path}&tailLines=0`);
+  throw new Rejection(400, 'The server refused a websocket for a log.');
 }

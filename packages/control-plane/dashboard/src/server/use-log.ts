@@ -1,5 +1,8 @@
-/** Follows the tail of a container's log, and provides functions for searching it. */
-import { fetchFromServer } from './request.ts';
+/**
+ * Follows the tail of a container's log, and provides functions for searching it. It uses a WebSocket, because browsers
+ * allow only six concurrent HTTP requests to a server, in all tabs together.
+ */
+import { explainLogRefusal, openSocket, untilClosed } from './request.ts';
 import { type Reader, type Reading, useRepeated } from './use-repeated.ts';
 
 /** The number of most recent log lines that are requested. The search covers only this tail, not older output. */
@@ -14,18 +17,26 @@ export const removeTerminalEscapes = (text: string): string => text.replaceAll(t
 const follower: Reader<readonly string[]> = {
   pauseMs: 3_000,
   async read(path, { show, signal }) {
-    const { body } = await fetchFromServer(path, { signal });
-    const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
+    const socket = openSocket(`${path}&follow=true&tailLines=${tailLines}`, ['binary.k8s.io']);
+    const decoder = new TextDecoder();
+    let hasOpened = false;
     let text = '';
     let timer: number | undefined;
     const showAll = (): void => {
       timer = undefined;
       show(removeTerminalEscapes(text).match(/[^\n]*\n|[^\n]+/g) ?? []);
     };
-    for (let part = await reader?.read(); part?.done === false; part = await reader?.read()) {
-      text = (text + part.value).slice(-maxCharacters);
+    socket.binaryType = 'arraybuffer';
+    socket.onopen = () => {
+      hasOpened = true;
       timer ??= window.setTimeout(showAll, gatherMs);
-    }
+    };
+    socket.onmessage = ({ data }: MessageEvent<ArrayBuffer>) => {
+      text = (text + decoder.decode(data, { stream: true })).slice(-maxCharacters);
+      timer ??= window.setTimeout(showAll, gatherMs);
+    };
+    await untilClosed(socket, signal);
+    if (!hasOpened) await explainLogRefusal(path);
     showAll();
   },
 };
@@ -35,7 +46,7 @@ const follower: Reader<readonly string[]> = {
  * @param path the path of the pod's `log` subresource, which must already have a query string
  */
 export function useLog(path: string): Reading<readonly string[]> {
-  return useRepeated(`${path}&follow=true&tailLines=${tailLines}`, follower);
+  return useRepeated(path, follower);
 }
 
 /** Returns a case-insensitive regular expression that matches the search text literally, in one capturing group. */

@@ -5,7 +5,7 @@
 import type { KubeList, KubeObject, Table } from '@flotilla/api';
 import { type ObjectOf, type Reference, objectKeyOf } from '../objects/kinds.ts';
 import { objectPath, findServedResource } from './discovery.ts';
-import { getJson, openSocket } from './request.ts';
+import { getJson, openSocket, untilClosed } from './request.ts';
 import { type Reader, type Reading, useRepeated } from './use-repeated.ts';
 
 export interface Scope {
@@ -73,16 +73,13 @@ const watcher: Reader<readonly KubeObject[]> = {
     showAll();
 
     const socket = openSocket(`${path}&watch=true&resourceVersion=${list.metadata?.resourceVersion ?? ''}`);
-    const close = (): void => socket.close();
     socket.addEventListener('message', ({ data }: MessageEvent<string>) => {
       const { type, object } = JSON.parse(data) as { type: string; object: KubeObject };
-      if (type === 'ERROR') return close();
+      if (type === 'ERROR') return socket.close();
       if (type === 'DELETED') objects.delete(objectKeyOf(object));
       else objects.set(objectKeyOf(object), object);
       timer ??= window.setTimeout(showAll, gatherMs);
     });
-    signal.addEventListener('abort', close);
-    await new Promise((resolve) => socket.addEventListener('close', resolve));
-    signal.removeEventListener('abort', close);
+    await untilClosed(socket, signal);
   },
 };

@@ -13,6 +13,8 @@ export interface Reading<T> {
   readonly value: T | undefined;
   /** The error message of the last read, if it failed. It explains why the value is missing or stale. */
   readonly problem: string | undefined;
+  /** Set if the last read failed because the user lacks the permission. */
+  readonly isForbidden?: true;
 }
 
 export interface Reader<T> {
@@ -70,9 +72,9 @@ export function useRepeated<T>(path: string | undefined, reader: Reader<T>): Rea
 function start(path: string, reader: Reader<unknown>): Source {
   const source: Source = { reading: unread, listeners: new Set(), controller: new AbortController() };
   const { signal } = source.controller;
-  const show = (value: unknown, problem?: string): void => {
+  const show = (value: unknown, problem?: string, isForbidden = false): void => {
     if (value === source.reading.value && problem === source.reading.problem) return;
-    source.reading = { value, problem };
+    source.reading = { value, problem, ...(isForbidden && { isForbidden }) };
     for (const listener of source.listeners) listener(source.reading);
   };
   const repeat = async (): Promise<void> => {
@@ -81,8 +83,9 @@ function start(path: string, reader: Reader<unknown>): Source {
     try {
       await reader.read(path, { show, signal, previous: source.reading.value });
     } catch (error) {
-      show(source.reading.value, describeRequestError(error));
-      if (error instanceof Rejection && error.code === 403) pauseMs = forbiddenPauseMs;
+      const isForbidden = error instanceof Rejection && error.code === 403;
+      show(source.reading.value, describeRequestError(error), isForbidden);
+      if (isForbidden) pauseMs = forbiddenPauseMs;
     }
     setTimeout(() => void repeat(), pauseMs);
   };

@@ -114,6 +114,7 @@ table('Node', [
 table('Job', [
   ['new', {}, ['good', '0/1 done']],
   ['running', { spec: { completions: 5 }, status: { succeeded: 2 } }, ['good', '2/5 done']],
+  ['without a ready pod', { status: { active: 1 } }, ['waiting', '0/1 done']],
   ['suspended', { spec: { suspend: true } }, ['done', 'Suspended']],
   ['complete', having(is('Failed', 'False'), is('Complete', 'True')), ['done', 'Complete']],
   [

@@ -9,7 +9,7 @@ import { searchPattern, splitAtMatches, useLog } from '../../dist/server/use-log
 import { useObjects, useTable } from '../../dist/server/use-objects.js';
 import { useUsage, usedBy } from '../../dist/server/use-usage.js';
 import { hasPods, useWorkloads } from '../../dist/server/use-workloads.js';
-import { Socket, discoverKinds, openBrowser } from '../support/browser.ts';
+import { Socket, discoverKinds, openBrowser, refusal } from '../support/browser.ts';
 import { names, object, pod } from '../support/objects.ts';
 
 await discoverKinds(t);
@@ -170,19 +170,21 @@ void t.test(
 void t.test(
   'useLog returns log lines as they arrive, strips terminal escapes, and drops old output beyond its size limit',
   async (t) => {
-    const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
-    const writer = writable.getWriter();
-    const browser = openBrowser(t, () => new Response(readable));
+    const browser = openBrowser(t);
     const log = await browser.mount(() => useLog('/log?container=app'));
-    t.strictSame(browser.paths(), ['/log?container=app&follow=true&tailLines=20000']);
-    await writer.write(Buffer.from('\x1b[1;31mred\x1b[0m\n\nunfin'));
+    const socket = Socket.opened[0] as Socket;
+    const write = (text: string) => socket.receive(new TextEncoder().encode(text).buffer);
+    t.strictSame(browser.paths(), [], 'it takes none of the six connections of a browser');
+    t.equal(socket.url, 'wss://proxy.test/secret/log?container=app&follow=true&tailLines=20000');
+    socket.accept();
+    write('\x1b[1;31mred\x1b[0m\n\nunfin');
     await browser.advance(200);
     t.strictSame(log.drawn.value, ['red\n', '\n', 'unfin']);
-    await writer.write(Buffer.from('ished\n'));
+    write('ished\n');
     await browser.advance(200);
     t.equal(log.drawn.value?.at(-1), 'unfinished\n');
-    await writer.write(Buffer.from('x'.repeat(3_999_998)));
-    await writer.close();
+    write('x'.repeat(3_999_998));
+    socket.close();
     await browser.advance(0);
     t.strictSame(
       log.drawn.value?.map(({ length }) => length),
@@ -191,8 +193,15 @@ void t.test(
   },
 );
 
-void t.test('useLog returns no lines for an empty log', async (t) => {
-  t.strictSame((await openBrowser(t, () => new Response(null)).mount(() => useLog('/log?'))).drawn.value, []);
+void t.test('useLog says why a log was refused, and returns no lines for an empty log', async (t) => {
+  const browser = openBrowser(t, () => refusal(400, 'it is waiting to start'));
+  const log = await browser.mount(() => useLog('/log?'));
+  Socket.opened[0]?.close();
+  await browser.advance(3_000);
+  t.equal(log.drawn.problem, 'it is waiting to start');
+  Socket.opened[1]?.accept();
+  await browser.advance(200);
+  t.strictSame(log.drawn, { value: [], problem: undefined });
 });
 
 void t.test('the log search matches literally, ignores case, and highlights only the last 2,000 matches', async (t) => {

@@ -77,14 +77,26 @@ export function openBrowser(t: Test, answer: (sent: Sent) => unknown = () => ({}
   const unmounts: (() => void)[] = [];
   let nowMs = 1_000_000;
   let timers: { readonly atMs: number; run(): void }[] = [];
-  const setTimeout = (run: () => void, delayMs: number): number => timers.push({ atMs: nowMs + delayMs, run });
-  const original = { setTimeout: globalThis.setTimeout, fetch: globalThis.fetch };
+  const setTimeout = (run: () => void, delayMs: number): unknown => {
+    timers.push({ atMs: nowMs + delayMs, run });
+    return timers.at(-1);
+  };
+  const original = {
+    setTimeout: globalThis.setTimeout,
+    clearTimeout: globalThis.clearTimeout,
+    fetch: globalThis.fetch,
+  };
+  const clearTimeout = (timer: never): void => {
+    if (!timers.includes(timer)) original.clearTimeout(timer);
+    timers = timers.filter((one) => one !== timer);
+  };
   const originalNow = Date.now;
   Socket.opened = [];
   Date.now = () => nowMs;
   Object.assign(globalThis, {
     location,
     setTimeout,
+    clearTimeout,
     window: { setTimeout },
     WebSocket: Socket,
     addEventListener: events.addEventListener.bind(events),

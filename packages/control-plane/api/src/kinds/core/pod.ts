@@ -3,7 +3,7 @@ import type { Pod, PodStatus } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { dropDisabledPodFields } from '../../pod/disabled-fields.ts';
 import { defaultPodOnly, defaultPodSpec, defaultPodStatus } from '../../pod/pod-defaults.ts';
-import { isFinished } from '../../pod/lifecycle.ts';
+import { isFinished } from '../../pod/phase.ts';
 import { podColumns } from '../../pod/pod-columns.ts';
 import { qosClassOf } from '../../pod/qos.ts';
 import { withSelectedLabels } from '../../pod/label-keys.ts';

@@ -200,7 +200,7 @@ kube-system/system:controller:token-cleaner
   create,patch,update core,events.k8s.io events
 `);
 
-/** Flotilla's own roles: for `flotilla.v1` elections, cluster DNS, NetworkPolicies and the dashboard's files. */
+/** Flotilla's own roles: for `flotilla.v1` elections, cluster DNS, NetworkPolicies, usage and the dashboard's files. */
 export const ownRoles = roleTable(`
 flotilla:kube-scheduler
   get,lease /flotilla/elections
@@ -220,6 +220,8 @@ flotilla:host-proxy
   list,watch discovery.k8s.io endpointslices
   update core services/status
   create,patch,update core,events.k8s.io events
+flotilla:metrics-reader -> view
+  read metrics.k8s.io nodes,pods
 flotilla:dashboard
   get /dashboard/*
 `);

@@ -25,6 +25,7 @@ export function Actions({ object }: { readonly object: KubeObject }): VNode {
       {resource?.subresources.includes('scale') && (
         <Action
           verb="Scale"
+          needs={{ verb: 'patch', object, subresource: 'scale' }}
           subject={subjectOf(object)}
           run={({ form }) => scaleWorkload(object, Number(form.get('replicas')))}
         >
@@ -52,12 +53,13 @@ function Replicas({ object }: { readonly object: KubeObject }): VNode {
     <>
       <label class="field">
         Replicas
+        {/* The field starts empty, because a number that arrives later would join the digits that were typed. */}
         <input
           name="replicas"
           type="number"
           min="0"
           required
-          defaultValue={reading.value && String(reading.value.spec?.replicas ?? 0)}
+          placeholder={reading.value && `now ${reading.value.spec?.replicas ?? 0}`}
         />
       </label>
       <Problems readings={[reading]} />
@@ -71,16 +73,22 @@ function Replicas({ object }: { readonly object: KubeObject }): VNode {
 }
 
 function Restart({ workload }: { readonly workload: RollingWorkload }): VNode {
-  const subject = subjectOf(workload);
+  const [subject, needs] = [subjectOf(workload), { verb: 'patch', object: workload }];
   if (isPaused(workload)) {
     return (
-      <Action key="resume" verb="Resume" subject={subject} run={() => patchSpec(workload, { paused: false })}>
+      <Action
+        key="resume"
+        verb="Resume"
+        needs={needs}
+        subject={subject}
+        run={() => patchSpec(workload, { paused: false })}
+      >
         <p>The changes that were made during the pause are rolled out.</p>
       </Action>
     );
   }
   return (
-    <Action key="restart" verb="Restart" subject={subject} run={() => restartWorkload(workload)}>
+    <Action key="restart" verb="Restart" needs={needs} subject={subject} run={() => restartWorkload(workload)}>
       <p>All its pods are replaced, following its update strategy.</p>
     </Action>
   );
@@ -88,15 +96,28 @@ function Restart({ workload }: { readonly workload: RollingWorkload }): VNode {
 
 function CronJobActions({ cronJob }: { readonly cronJob: CronJob }): VNode {
   const subject = subjectOf(cronJob);
+  const job = { ...cronJob, kind: 'Job', metadata: { ...cronJob.metadata, name: '' } };
   const isSuspended = cronJob.spec.suspend === true;
   const verb = isSuspended ? 'Resume' : 'Suspend';
   return (
     <>
-      <Action key="run" verb="Run" subject={`${subject} now`} run={() => runNow(cronJob)}>
+      <Action
+        key="run"
+        verb="Run"
+        needs={{ verb: 'create', object: job }}
+        subject={`${subject} now`}
+        run={() => runNow(cronJob)}
+      >
         <p>A Job is created from its template, even while it is suspended. Its schedule stays as it is.</p>
         <UnfinishedJobs cronJob={cronJob} />
       </Action>
-      <Action key={verb} verb={verb} subject={subject} run={() => patchSpec(cronJob, { suspend: !isSuspended })}>
+      <Action
+        key={verb}
+        verb={verb}
+        needs={{ verb: 'patch', object: cronJob }}
+        subject={subject}
+        run={() => patchSpec(cronJob, { suspend: !isSuspended })}
+      >
         <p>
           {isSuspended
             ? 'It starts Jobs on its schedule again. If it has missed a run, it starts one at once, unless its startingDeadlineSeconds have passed.'
@@ -126,6 +147,7 @@ function NodeActions({ node }: { readonly node: Node }): VNode {
       <Action
         key={verb}
         verb={verb}
+        needs={{ verb: 'patch', object: node }}
         subject={subjectOf(node)}
         run={() => patchSpec(node, { unschedulable: !isCordoned })}
       >
@@ -138,6 +160,7 @@ function NodeActions({ node }: { readonly node: Node }): VNode {
       <Action
         key="drain"
         verb="Drain"
+        needs={{ verb: 'patch', object: node }}
         subject={subjectOf(node)}
         isDestructive
         run={(progress) => drainNode(node, progress)}
@@ -170,7 +193,13 @@ function Delete({ object }: { readonly object: KubeObject }): VNode {
   const { name } = object.metadata;
   const { text, isGrave } = deletionWarning(object);
   return (
-    <Action verb="Delete" subject={subjectOf(object)} isDestructive run={() => deleteObject(object)}>
+    <Action
+      verb="Delete"
+      needs={{ verb: 'delete', object }}
+      subject={subjectOf(object)}
+      isDestructive
+      run={() => deleteObject(object)}
+    >
       <p>{text} This cannot be undone.</p>
       {isGrave && (
         <label class="field">

@@ -13,6 +13,7 @@ import { lazyComponent } from '../../parts/lazy.tsx';
 import { Problems, State } from '../../parts/marks.tsx';
 import { findServedResource } from '../../server/discovery.ts';
 import { useObjects } from '../../server/use-objects.ts';
+import { useIsAllowed } from '../../server/use-permissions.ts';
 import { hasPods } from '../../server/use-workloads.ts';
 import { Actions } from './actions.tsx';
 import { PodLogs, WorkloadLogs } from './logs.tsx';
@@ -20,6 +21,7 @@ import { Summary } from './summary.tsx';
 import { Terminal } from './terminal.tsx';
 
 const Yaml = lazyComponent(async () => (await import('./yaml.tsx')).Yaml);
+const LostDraft = lazyComponent(async () => (await import('./yaml.tsx')).LostDraft);
 
 interface Tab {
   readonly name: string;
@@ -27,7 +29,10 @@ interface Tab {
   readonly content: VNode;
 }
 
-function tabsOf(stored: KubeObject, { isRevealed }: { readonly isRevealed: boolean }): readonly Tab[] {
+function tabsOf(
+  stored: KubeObject,
+  { isRevealed, mayExec }: Record<'isRevealed' | 'mayExec', boolean>,
+): readonly Tab[] {
   const isHidden = !isRevealed && holdsSecret(stored);
   const object = isHidden ? withSecretsHidden(stored) : stored;
   const ofAll = [
@@ -39,7 +44,7 @@ function tabsOf(stored: KubeObject, { isRevealed }: { readonly isRevealed: boole
   return [
     ...ofAll,
     { name: 'logs', title: 'Logs', content: <PodLogs pod={object} /> },
-    { name: 'terminal', title: 'Terminal', content: <Terminal pod={object} /> },
+    ...(mayExec ? [{ name: 'terminal', title: 'Terminal', content: <Terminal pod={object} /> }] : []),
   ];
 }
 
@@ -48,7 +53,9 @@ export function ObjectPage({ reference, tab }: { readonly reference: Reference; 
   const [isRevealed, setIsRevealed] = useState(false);
   const reading = useObjects(kind, { namespace, fields: { 'metadata.name': name } });
   const object = reading.value?.find(({ metadata }) => metadata.name === name);
-  const tabs = object ? tabsOf(object, { isRevealed }) : [];
+  const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name, ...(namespace && { namespace }) } };
+  const mayExec = useIsAllowed({ verb: 'create', object: pod, subresource: 'exec' }) === true;
+  const tabs = object ? tabsOf(object, { isRevealed, mayExec }) : [];
   const resource = findServedResource(kind);
   return (
     <>
@@ -70,6 +77,7 @@ export function ObjectPage({ reference, tab }: { readonly reference: Reference; 
         )}
       </div>
       {reading.value && !object && <p class="quiet">There is no such {kind}. It may have been deleted.</p>}
+      {reading.value && !object && <LostDraft reference={reference} />}
       <Problems readings={[reading]} />
       <nav aria-label="Tabs" class="tabs">
         {tabs.map((one) => (

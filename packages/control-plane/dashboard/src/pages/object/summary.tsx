@@ -54,10 +54,7 @@ function answersOf(object: KubeObject): VNode | undefined {
 }
 
 export function Summary({ object }: { readonly object: KubeObject }): VNode {
-  const { name, namespace } = object.metadata;
-  const events = (
-    <EventsPage namespace={namespace} fields={{ 'involvedObject.kind': object.kind, 'involvedObject.name': name }} />
-  );
+  const events = <EventsPage namespace={object.metadata.namespace} object={object} />;
   // For a pod that is not running, show the Events first, because they usually explain why.
   const areEventsFirst = isKind(object, 'Pod') && !isPodRunning(object);
   return (

@@ -124,6 +124,7 @@ function Rollout({ workload }: { readonly workload: RollingWorkload }): VNode {
   const rollback = (revision: Revision): VNode => (
     <Action
       verb="Roll back"
+      needs={{ verb: 'patch', object: workload }}
       subject={`${name} to revision ${revision.number}`}
       whyDisabled={isPaused(workload) ? 'Resume the Deployment first' : undefined}
       run={() => rollBack(workload, revision)}

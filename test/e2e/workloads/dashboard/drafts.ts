@@ -1,0 +1,64 @@
+/** Tests that the dashboard's editors lose neither the user's text nor somebody else's change. */
+import type { Test } from 'tap';
+import { type Dashboard, shows } from './browser.ts';
+
+const configMap = (name: string, data: object): string =>
+  JSON.stringify({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name }, data });
+
+export async function testDrafts(t: Test, dashboard: Dashboard): Promise<void> {
+  const { page, kubectl, region, rows, open, press, confirm } = dashboard;
+  const editor = page.getByRole('textbox', { name: 'YAML' });
+  const type = async (text: string, verdict: string): Promise<void> => {
+    await editor.press('ControlOrMeta+a');
+    await page.keyboard.insertText(text);
+    await shows(t, page.getByRole('status'), verdict);
+  };
+  const stored = async (): Promise<unknown> => JSON.parse(await kubectl('get configmap draft -o jsonpath={.data}'));
+
+  await t.test('editing one value leaves a value of blanks as it is', async (t) => {
+    await kubectl('create -f -', configMap('draft', { blank: ' \n', own: 'old' }));
+    await open('ConfigMap/default/draft/yaml');
+    await editor.locator('.cm-line', { hasText: 'own: old' }).click();
+    await page.keyboard.press('End');
+    await page.keyboard.type('er');
+    await press('Apply');
+    await confirm();
+    t.strictSame(await stored(), { blank: ' \n', own: 'older' });
+  });
+
+  await t.test("a pasted manifest conflicts with somebody else's change, and can be merged with it", async (t) => {
+    await shows(t, editor, 'own: older');
+    await type(configMap('draft', { own: 'new' }), 'would accept');
+    await kubectl('patch configmap draft -p {"data":{"theirs":"1"}}');
+    await shows(t, page.getByRole('status'), 'the object has been modified');
+    await press('Merge');
+    await press('Apply');
+    await confirm();
+    t.strictSame(await stored(), { own: 'new', theirs: '1' });
+  });
+
+  await t.test('a draft is checked again after an outage, and outlives its object', async (t) => {
+    await page.route(/dryRun/, (route) => route.abort());
+    await type(configMap('draft', { own: 'precious' }), 'not responding');
+    await page.unrouteAll();
+    await shows(t, page.getByRole('status'), 'would accept');
+    await kubectl('delete configmap draft');
+    await shows(t, region('Draft'), 'precious');
+    await press('Discard');
+    await region('Draft').waitFor({ state: 'detached' });
+  });
+
+  await t.test('the page Create keeps the text of an object that exists already', async (t) => {
+    await kubectl('create -f -', configMap('taken', {}));
+    await open('create');
+    await type(
+      `---\n${configMap('fresh', {})}\n---\n${configMap('taken', { a: 'precious' })}`,
+      'Ready to create 1 object',
+    );
+    await press('Create');
+    await shows(t, rows('Create'), /fresh.*Created/);
+    t.match(await editor.textContent(), 'precious');
+    await editor.press('ControlOrMeta+a');
+    await page.keyboard.press('Delete');
+  });
+}
