@@ -14,6 +14,7 @@ import {
   podDisruptionBudgets,
   pods,
   readHold,
+  sharedVolumeLabel,
 } from '@flotilla/api';
 import { type ApiClient, createMemoryServer } from '@flotilla/api-client';
 import {
@@ -703,7 +704,10 @@ t.test('a manual backup ends only by a confirmed deletion, and a jump of the clo
   await runExpiring(session);
   t.equal(await runs(), '223366');
   const ids = (await listOwnBackups(session)).backups.slice(0, 1).map(({ id }) => id);
-  await t.rejects(deleteBackups(session, { ids, includesRuns: true, confirm: () => Promise.reject(new Error('no')) }));
+  await t.rejects(
+    deleteBackups(session, { ids, includesRuns: true, confirm: () => Promise.reject(new Error('no')) }),
+    /^no$/,
+  );
   t.equal(await runs(), '223366');
   await deleteBackups(session, { ids, includesRuns: true, confirm: async (plan) => void t.equal(plan.length, 3) });
   t.equal(await runs(), '3366');
@@ -715,4 +719,34 @@ t.test('a copy is repeated once if the kubelet expects a better one', async (t) 
   kubelet.answer = () => ({ changes: 'x', whyLive: 'a file was removed', isWorthRepeating: true });
   t.match((await runManualBackup(session)).failures, [/\(a file was removed\): give its pods a backup hook/]);
   t.strictSame(events, ['read db', 'read db']);
+});
+
+t.test("the copies of a pod's claims are inconsistent if more than one of the claims changes", async (t) => {
+  const { session, api, kubelet, addData } = await openCluster(t);
+  for (const name of ['data', 'wal', 'other']) await addData(name);
+  await addPod(api, 'db', {}, ['data', 'wal']);
+  await addPod(api, 'web', {}, ['other']);
+  t.strictSame(await runManualBackup(session), flawless);
+  kubelet.answer = () => ({ fingerprint: String(events.length) });
+  const { failures } = await runManualBackup(session);
+  t.strictSame(
+    failures.map((text) => /default.(\w+) may not fit/.exec(text)?.[1]),
+    ['data', 'wal'],
+  );
+  await changeBackupPolicy(session, named('wal'), { policy: 'accept', undo: false });
+  t.strictSame(await runManualBackup(session), flawless);
+});
+
+t.test('a backup fails if the owner of a shared volume is gone', async (t) => {
+  const { session, api, addData } = await openCluster(t);
+  await addData('db');
+  await addData('link');
+  const linkTo = (name: string) =>
+    api
+      .resource(persistentVolumes)
+      .patch({ name: 'pvc-link' }, mergePatch({ metadata: { labels: { [sharedVolumeLabel]: name } } }));
+  await linkTo('pvc-db');
+  t.strictSame(await runManualBackup(session), flawless);
+  await linkTo('pvc-gone');
+  t.match((await runManualBackup(session)).failures, [/default.link was not backed up: the project that owned/]);
 });

@@ -47,6 +47,10 @@ const caveats = {
     cause: 'may be inconsistent, because files changed during the copy',
     remedy: `give its pods a backup hook (pre.hook.backup.velero.io/command), or annotate the claim with ${stopPodsAnnotation}=true`,
   },
+  split: {
+    cause: "may not fit the copies of its pod's other claims, because several of them changed meanwhile",
+    remedy: `give its pods a backup hook, or annotate the claim with ${stopPodsAnnotation}=true`,
+  },
   'not-stopped': {
     cause: 'may be inconsistent, because its pods could not be stopped',
     remedy: 'give its pods a backup hook, or check their disruption budget and grace period',

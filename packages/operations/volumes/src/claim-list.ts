@@ -43,6 +43,8 @@ export interface ClaimInfo extends ClaimName {
    * claim.
    */
   readonly isLink?: true;
+  /** The PersistentVolume that holds the files of a link. */
+  readonly linkedVolume?: string;
   /** Set while the claim's pods wait for its data after a restore. */
   readonly awaitsData?: true;
   /**
@@ -125,7 +127,8 @@ async function describeClaim(
     return [{ ...row, state: 'missing', problem }];
   }
   if (!volume) return [row];
-  if (volume.metadata.labels?.[sharedVolumeLabel] !== undefined) return [{ ...row, state: 'external', isLink: true }];
+  const linkedVolume = volume.metadata.labels?.[sharedVolumeLabel];
+  if (linkedVolume !== undefined) return [{ ...row, state: 'external', isLink: true, linkedVolume }];
   if (volumeDirectoryName(volume) === undefined) return [{ ...row, state: 'external' }];
   const places = nodeOfVolume(volume) === undefined ? [undefined] : nodesWithData(volume, survey.nodes.values());
   const describePlace = async (node: string | undefined): Promise<ClaimInfo> => {

@@ -41,6 +41,7 @@ export async function diskFindings(context: QuietContext): Promise<readonly Find
     const ofClaims = claims.flatMap((claim) => {
       const volume = volumes.get(claim.metadata.uid);
       const { name = '' } = (volume && directoryOnNode(volume, node)) ?? {};
+      if (!listing.directories.includes(name)) return [];
       return judgeUsage(claim, { usedBytes: bytes[name], isSuspended: suspended.includes(name) }) ?? [];
     });
     if (suspended.every((name) => listing.directories.includes(name))) return ofClaims;

@@ -19,7 +19,7 @@ export { listDirectoryPods } from './claim-pods.ts';
 export type { ClaimName, VolumeContext } from './context.ts';
 export { holdClaim } from './hold-claim.ts';
 export { moveClaim } from './move-claim.ts';
-export { readClaim } from './read-claim.ts';
+export { readClaim, readFingerprint } from './read-claim.ts';
 export { type Replacement, replaceClaim, resetClaim } from './replace-claim.ts';
 export { findStopObstacle } from './stop-obstacles.ts';
 export { type Confirm, claimsOnNode, confirmStranding } from './stranded-claims.ts';

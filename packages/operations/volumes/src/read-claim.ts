@@ -4,7 +4,7 @@ import type { VolumeAnswers } from '@flotilla/api-client';
 import { listDirectoryPods } from './claim-pods.ts';
 import { findVolume, getVolume, sourceNode, surveyNodes } from './claim-state.ts';
 import { type ClaimName, type VolumeContext, unusableClaimError } from './context.ts';
-import { downloadVolume } from './kubelet-calls.ts';
+import { askKubelet, downloadVolume } from './kubelet-calls.ts';
 
 interface ReadOptions {
   /** Required for a claim that has a directory on every node. */
@@ -42,4 +42,13 @@ export async function* readClaim(
       throw unusableClaimError(claim, `has files in ${subdirectory} that changed while they were read`);
     inspect?.(result);
   });
+}
+
+/** Returns a text that changes whenever a file of the claim does. */
+export async function readFingerprint(
+  context: VolumeContext,
+  claim: ClaimName & Pick<ReadOptions, 'node'>,
+): Promise<string> {
+  const { node, directory } = await findVolume(await surveyNodes(context), await getVolume(context, claim), claim.node);
+  return (await askKubelet(context, { node, operation: 'fingerprint', query: { directory } })).fingerprint;
 }

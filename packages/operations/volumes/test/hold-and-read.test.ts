@@ -21,6 +21,7 @@ import {
   listDirectoryPods,
   readClaim,
   recordBackup,
+  changeBackupPolicy,
 } from '../dist/index.js';
 import { volumeFindings } from '../dist/volume-findings.js';
 import { type VolumeCluster, createVolumeCluster, data, failing, holdKey } from './support/volume-cluster.ts';
@@ -400,7 +401,7 @@ void t.test(
     c.kubelets.before['read'] = () => ({ changes: 'x' });
     await t.rejects(exportClaim(c.context, data, { archive }), { code: 'ARCHIVE_INCONSISTENT' });
     t.strictSame([readFileSync(archive, 'utf8'), readFileSync(`${archive}.inconsistent`, 'utf8')], ['sound', 'old']);
-    await c.annotate('flotilla.dev/backup-policy', 'accept');
+    await changeBackupPolicy(c.context, data, { policy: 'accept', undo: false });
     await exportClaim(c.context, data, { archive });
     t.equal(readFileSync(archive, 'utf8'), 'old');
   },

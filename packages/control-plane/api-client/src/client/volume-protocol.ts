@@ -52,6 +52,8 @@ export interface VolumeAnswers {
     /** The disk space that the files take, in whole blocks, and their inodes. Only Linux reports it. */
     readonly footprint?: { readonly bytes: number; readonly inodes: number } | undefined;
   };
+  /** Returns a text that changes whenever the metadata of a file in `directory` does. */
+  readonly fingerprint: { readonly fingerprint: string };
   /** Computes a checksum of the files in `directory`. The checksum does not depend on the type of file system. */
   readonly checksum: { readonly sha256: string };
   /**

@@ -33,6 +33,7 @@ interface VolumeCall extends Pick<VolumeService, 'usersOf'> {
 const operations: { readonly [Name in keyof VolumeAnswers]: (call: VolumeCall) => Promise<VolumeAnswers[Name]> } = {
   list: ({ files }) => Promise.resolve(files.list()),
   measure: ({ files, directory, signal }) => files.measure(directory, signal),
+  fingerprint: ({ files, directory, signal }) => files.fingerprint(directory, signal),
   checksum: ({ files, directory, signal }) => files.checksum(directory, signal),
   users: async ({ usersOf, query }) => ({
     podUids: await usersOf({ namespace: query.get('namespace') ?? '', name: query.get('claim') ?? '' }),

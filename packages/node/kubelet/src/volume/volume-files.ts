@@ -25,6 +25,7 @@ import {
   type Unpacking,
   checksumTree,
   countTreeEntries,
+  inspectTree,
   listTrash,
   measureTree,
   moveToTrash,
@@ -43,6 +44,7 @@ import type { Suspensions } from './suspensions.ts';
 export interface VolumeFiles {
   list(): VolumeAnswers['list'];
   measure(directory: string, signal: AbortSignal): Promise<VolumeAnswers['measure']>;
+  fingerprint(directory: string, signal: AbortSignal): Promise<VolumeAnswers['fingerprint']>;
   checksum(directory: string, signal: AbortSignal): Promise<VolumeAnswers['checksum']>;
   read(directory: string, send: Send, signal: AbortSignal, subdirectory?: string): Promise<VolumeAnswers['read']>;
   write(directory: string, piece: { readonly offset: number; readonly bytes: Buffer }): Promise<void>;
@@ -132,6 +134,7 @@ export function createVolumeFiles(options: VolumeFilesOptions): VolumeFiles {
     readActivity: (directory, call) => readProgramActivity(uploads.get(directory)?.abort.signal ?? call),
     usage: usageReporter(options),
     measure: (directory, signal) => measureVolume(existingPath(directory), signal),
+    fingerprint: (directory, signal) => inspectTree(existingPath(directory), signal),
     checksum: async (directory, signal) => ({ sha256: await checksumTree(existingPath(directory), signal) }),
     async read(directory, send, signal, subdirectory) {
       const path = existingPath(directory);

@@ -18,6 +18,7 @@ import { type ClaimBackupOptions, parseHook } from '../schedule/hooks.ts';
 import { type Copy, type RunContext, copyToRepository } from './copy.ts';
 import { limitGrowth, measureClaim } from './growth-limit.ts';
 import { withHooks } from './pod-hooks.ts';
+import { watchForSplit } from './split-instants.ts';
 import type { WaitLimit } from './wait-limit.ts';
 
 export interface GroupContext extends RunContext {
@@ -76,6 +77,10 @@ export async function copyGroup(context: GroupContext, group: readonly PlannedCl
     const copyAll = async (signal: AbortSignal, whyNotStopped?: string): Promise<readonly Result[]> => {
       const copying = { ...context, signal, lockWaitMs: pausesPods ? pausedLockWaitMs : undefined };
       const results: Result[] = [];
+      const listSplit = await watchForSplit(
+        copying,
+        group.filter(({ directory }) => directory === undefined),
+      );
       for (const planned of group) {
         // If no pod uses the claim, no hook has filled its backup directory, and nothing writes to the volume.
         const directory = users.size > 0 ? planned.directory : undefined;
@@ -86,7 +91,10 @@ export async function copyGroup(context: GroupContext, group: readonly PlannedCl
         };
         results.push({ ...(await copyClaim(copying, { ...planned, directory })), ...mark });
       }
-      return results;
+      const split = new Set((await listSplit()).map(({ claim }) => claim));
+      return results.map((one) =>
+        split.has(one.claim) && 'copy' in one ? { ...one, caveat: one.caveat ?? 'split' } : one,
+      );
     };
     const stopped = stopping.length > 0 ? await whileStopped(context, stopping, copyAll) : undefined;
     if (stopped && 'result' in stopped) return stopped.result;

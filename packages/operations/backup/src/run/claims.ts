@@ -23,6 +23,8 @@ interface NamespaceContext extends GroupContext {
 }
 
 const maxReasonCharacters = 1_000;
+const orphanText =
+  'the project that owned its files is gone; `flotilla compose down` and `up` make this project their owner';
 const headStartMs = 60_000;
 /** Slow copies start no further namespace while this many are in progress. */
 const maxNamespaces = 4;
@@ -47,6 +49,13 @@ export async function backUpClaims(
     if (outcome === 'excluded' || outcome === 'failed') omitted.push({ subject: claimSubject(claim), outcome });
     return publishRecord(context, { claim, claims, log }, result);
   };
+  const volumes = new Set(claims.map(({ volume }) => volume));
+  for (const link of claims.filter(({ isLink }) => isLink)) {
+    const title = describeSubject(claimSubject(link));
+    if (volumes.has(link.linkedVolume))
+      context.report(`${title} is a link to another project's claim, and is backed up as part of that claim`);
+    else if (link.backupPolicy !== 'exclude') log.fail(`${title} was not backed up: ${orphanText}`);
+  }
   const started: Promise<void>[] = [];
   const running = new Set<string>();
   for (const namespace of new Set(claims.map((claim) => claim.namespace))) {
@@ -105,11 +114,9 @@ function judgeOmission({ namespace, name, backupPolicy, state, problem }: ClaimI
 
 async function backUpNamespace(context: NamespaceContext, claims: readonly ClaimInfo[]): Promise<void> {
   const planned: PlannedClaim[] = [];
-  for (const claim of claims.filter(({ state }) => state !== 'unused')) {
-    const [title, omission] = [describeSubject(claimSubject(claim)), judgeOmission(claim)];
-    if (claim.isLink)
-      context.report(`${title} is a link to another project's claim, and is backed up as part of that claim`);
-    else if (omission) await context.record(claim, omission);
+  for (const claim of claims.filter(({ state, isLink }) => state !== 'unused' && !isLink)) {
+    const omission = judgeOmission(claim);
+    if (omission) await context.record(claim, omission);
     else
       await planClaim(context, claim).then(
         (one) => planned.push(one),
