@@ -42,6 +42,14 @@ export const keepIdAnnotation = 'flotilla.dev/keep-id' satisfies Annotation<{
   isPublic: true;
 }>;
 
+/** The labels that mark a pod as attached to a Docker network, whose name follows the prefix. */
+export const networkLabelPrefix = 'network.compose.flotilla.dev/' satisfies Label<{
+  on: 'Pod';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
+
 /** The label on a StackService's pods and all its other objects. Its value is the StackService's name. */
 export const serviceLabel = 'compose.flotilla.dev/service' satisfies Label<{
   on: 'any';

@@ -1,6 +1,6 @@
 /** Defines the labels, annotations and naming rules for the objects that belong to a StackService. */
 import { createHash } from 'node:crypto';
-import type { Annotation, Label } from '@flotilla/api';
+import { type Annotation, type Label, networkLabelPrefix } from '@flotilla/api';
 
 /** The label on pods and workloads that holds the revision, a hash of the settings that the replicas run with. */
 export const revisionLabel = 'compose.flotilla.dev/revision' satisfies Label<{
@@ -54,13 +54,6 @@ export const borrowedAnnotation = 'compose.flotilla.dev/borrowed' satisfies Anno
  */
 export const volumeNameAnnotation = 'compose.flotilla.dev/volume-name' satisfies Annotation<{
   on: 'PersistentVolumeClaim';
-  value: 'text';
-  writer: 'tenant';
-  isPublic: false;
-}>;
-
-const networkLabelPrefix = 'network.compose.flotilla.dev/' satisfies Label<{
-  on: 'Pod';
   value: 'text';
   writer: 'tenant';
   isPublic: false;

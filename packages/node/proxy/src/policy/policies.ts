@@ -73,6 +73,7 @@ export function keepPolicies(
   let isStale = false;
   let isSettling = false;
   let isReportedAsEnforced = false;
+  let areSourcesUnchecked = false;
   const reportLoaded = (failure = problem): void => {
     if (group.signal.aborted || (failure === undefined && isReportedAsEnforced)) return;
     isReportedAsEnforced = failure === undefined;
@@ -98,8 +99,10 @@ export function keepPolicies(
   // connections also identify a pod by its source address.
   const sourceTables =
     problem === undefined ? families.map((family) => ({ family, table: createSourceTable(family, keeper) })) : [];
-  const checkingSources = Promise.all(sourceTables.map(({ table }) => table.apply([]))).catch((error: unknown) => {
+  const checkSources = () => Promise.all(sourceTables.map(({ table }) => table.apply([])));
+  const checkingSources = checkSources().catch((error: unknown) => {
     logger.warn('pods can bypass NetworkPolicies by spoofing addresses', { reason: errorMessageOf(error) });
+    areSourcesUnchecked = true;
   });
   group.run('the start without NetworkPolicies', async () => {
     await Promise.all([begun, checkingSources]);
@@ -111,11 +114,14 @@ export function keepPolicies(
   };
   const vacated = trackVacatedAddresses({ tables: sourceTables, onConntrackMissing, clock, logger });
 
-  const rewrite = (): Promise<(address: Vacated) => boolean> => {
+  const rewrite = async (): Promise<(address: Vacated) => boolean> => {
+    // A policy means nothing while a pod can forge its address.
+    if (areSourcesUnchecked) await checkSources();
+    areSourcesUnchecked = false;
     const podCidrs = ownNode.list().flatMap(({ spec }) => spec.podCIDRs ?? []);
     const peers = [...dnsServersAsPods(dns.list()), ...allPods.list()];
     const input = { policies: known.list(), namespaces: spaces.list(), pods: peers, nodeName };
-    return load(input, podCidrs);
+    return await load(input, podCidrs);
   };
   /**
    * Rewrites the rules until they are up to date. All changes that arrive during one rewrite are handled by a single

@@ -1,13 +1,11 @@
 /** Decides which NetworkPolicies keep their pods from starting on a node that can't enforce them. */
-import type { NetworkPolicy } from '@flotilla/api';
+import { type NetworkPolicy, networkLabelPrefix } from '@flotilla/api';
 
 export interface UnenforcedPolicies {
   readonly problem: string;
   /** The pods that these policies select must not start. */
   readonly policies: readonly NetworkPolicy[];
 }
-
-const composeNetworkPrefix = 'network.compose.flotilla.dev/';
 
 const isOfCompose = ({ metadata }: NetworkPolicy): boolean =>
   metadata.ownerReferences?.some(({ kind }) => kind === 'StackService') ?? false;
@@ -17,7 +15,7 @@ const networksOf = ({ spec }: NetworkPolicy): readonly string[] =>
     .flatMap(({ namespaceSelector, podSelector }) =>
       namespaceSelector ? [] : Object.keys(podSelector?.matchLabels ?? {}),
     )
-    .filter((label) => label.startsWith(composeNetworkPrefix));
+    .filter((label) => label.startsWith(networkLabelPrefix));
 
 /**
  * Returns the policies that ask for a restriction. Every Compose service has a policy, but a project has asked for
