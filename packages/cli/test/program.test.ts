@@ -68,7 +68,8 @@ void t.test(
   async (t) => {
     const families = {
       addons: 'list, enable <addons...>, disable <addons...>',
-      backup: 'schedule, now, cancel, accept <claim>, exclude <claim>, list, restore-namespace <name>, file [file]',
+      backup:
+        'schedule, now, delete <id...>, cancel, accept <claim>, exclude <claim>, list, restore-namespace <name>, file [file]',
       compose:
         'up [services...], create [services...], scale <service=replicas...>, watch [services...], down [services...], stop [services...], start [services...], restart [services...], kill [services...], rm [services...], run <service> [command...], exec <service> <command...>, attach <service>, pause [services...], unpause [services...], commit <service> [image], export <service>, cp <source> <destination>, ls, ps [services...], volumes [services...], logs [services...], port <service> <port>, images [services...], top [services...], stats [services...], events [services...], wait <services...>, build [services...], pull [services...], push [services...], config [services...], convert [services...], version',
       files: 'rm <paths...>, chown <paths...>',

@@ -185,7 +185,8 @@ await t.test(
       timeline: ['partitioned', 'took-over', 'reconnected', 'recovered'].map((type) => ({ type })),
     });
     const exported = (await cluster.flotilla('endpoints')).stdout.replaceAll("'", '').match(/(?<=^export ).*/gm) ?? [];
-    for (const variable of [...exported, `KUBECONFIG=${cluster.kubeconfig}`]) t.match(stderr, variable);
+    for (const variable of [...exported, `KUBECONFIG=${join(dirname(cluster.kubeconfig), 'private-kubeconfig')}`])
+      t.match(stderr, variable);
     t.match(readFileSync(join(cluster.directory, 'chaos.svg'), 'utf8'), /store-\d: partitioned for/);
   },
 );

@@ -41,7 +41,7 @@ export async function restoreInteractively(
     if (yes || (process.stdin.isTTY && (await askYesOrNo('Carry out this plan?')))) return true;
     throw new OperatingError('NOT_CONFIRMED', 'nothing was changed: --yes confirms the plan');
   };
-  const outcome = await restore({ namespace, newName, backup, overwrites, confirm });
+  const outcome = await restore({ namespace, ...(newName !== undefined && { newName }), backup, overwrites, confirm });
   if (!outcome) return;
   const lines = outcome.problems.flatMap((text) => text.split('\n')).map(blankControlCharacters);
   if (lines.length > 0)

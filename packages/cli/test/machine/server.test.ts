@@ -79,7 +79,7 @@ void t.test(
     t.match(await backup('accept db --undo'), 'is backed up as usual');
     t.match(await backup('exclude db'), 'is excluded from backups');
     t.match(await backup('now'), /\nThe backup is complete\.\n$/);
-    t.match(await backup('list'), /the store and the keys\n[^]*excluded +claim default\/db/);
+    t.match(await backup('list'), /the store and the keys \(manual\)\n[^]*excluded +claim default\/db/);
 
     const archives = await addBusyClaim(api);
     t.match(await flotilla(onServer('backup now'), { env }), {

@@ -237,15 +237,8 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
   });
   const devices = manageDevices(options, { group, changed, clock });
   const freezer = createPodFreezer(runtime, nodeRuntime.streaming);
-  const localVolumes = createLocalVolumes({
-    ...options,
-    runtime,
-    freezer,
-    pods: () => pods.list(),
-    record,
-    group,
-    clock,
-  });
+  const shared = { runtime, record, group, clock };
+  const localVolumes = createLocalVolumes({ ...options, ...shared, freezer, pods: () => pods.list() });
   const pods: PodManager = managePods(options, {
     node,
     csi,

@@ -44,7 +44,7 @@ function openTree(t: Test, script: string) {
       const tar = unpackTree(copy, signal);
       let next = await chunks.next();
       for (; next.done !== true; next = await chunks.next()) await tar.write(next.value);
-      await (next.value.type === 'packed' ? tar.finish() : t.rejects(tar.finish()));
+      await (next.value.type === 'packed' ? tar.finish() : t.rejects(tar.finish(), { code: 'ARCHIVE_FAILED' }));
       t.notOk(existsSync(stage));
       return next.value;
     },

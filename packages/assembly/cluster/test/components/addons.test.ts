@@ -45,8 +45,8 @@ for (const [name, component, kind, mutatingCount] of [
 ] as const) {
   void t.test(`the ${name} add-on installs its kind only after its roles and admission policies`, async (t) => {
     const { server, api, options, names, context } = await createBench(t);
-    server.intercept = ({ ref }) => {
-      if (ref.resource === 'customresourcedefinitions') throw new Error('interrupted');
+    server.intercept = ({ verb, ref }) => {
+      if (ref.resource === 'customresourcedefinitions' && verb !== 'get') throw new Error('interrupted');
     };
     await t.rejects(component.start(options, context), /interrupted/);
     t.strictSame(await names(clusterRoles), ['addon', 'addon:edit', 'addon:view']);

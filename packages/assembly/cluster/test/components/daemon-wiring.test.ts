@@ -6,6 +6,7 @@ import { resolve } from 'node:path';
 import { networkReport } from '@flotilla/api';
 import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
 import { defaultConfiguration } from '@flotilla/scheduler';
+import type { PolicyReport } from '@flotilla/kubelet';
 import t from 'tap';
 import { createRecorder, hasFields, importWithFakes, refuse } from '../support/fakes.ts';
 
@@ -143,7 +144,8 @@ void t.test('a proxy honors its flags, and reports problems on its Node only in 
   hasFields(t, options('client'), { transport: 'auto', fieldManager: 'kube-proxy' });
   hasFields(t, options('suspects'), { isEnabled: true, nodeName: 'n', client: 'client' });
   hasFields(t, options('report'), { nodeName: 'n', annotation: networkReport.proxy });
-  t.hasStrict(JSON.parse(readFileSync(marker, 'utf8')), { writer: { pid: process.pid }, policies: [] });
+  const { writer, policies } = JSON.parse(readFileSync(marker, 'utf8')) as PolicyReport;
+  t.strictSame([writer.pid, policies], [process.pid, []]);
   t.strictSame(closed.splice(0).slice(-2), ['proxy', 'report']);
   await t.rejects(run('--proxy-mode=nftables', refuse), /refused/);
   t.strictSame(closed, ['report']);

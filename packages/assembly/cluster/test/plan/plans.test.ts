@@ -210,6 +210,7 @@ const whole: readonly (readonly [name: string, change: Partial<ClusterSpec>, opt
       address: '10.0.0.2',
       port: 10250,
       'node-ip': '10.0.0.2',
+      'policies-loaded-file': '/s/nodes/w/policies-loaded',
       'image-fallback': false,
       'client-ca-file': '/s/pki/ca.crt',
       'rotate-certificates': true,
@@ -225,6 +226,7 @@ const whole: readonly (readonly [name: string, change: Partial<ClusterSpec>, opt
       'cluster-cidr': [],
       'proxy-mode': 'auto',
       'cluster-only': false,
+      'policies-loaded-file': '/s/nodes/w/policies-loaded',
     },
   ],
   [

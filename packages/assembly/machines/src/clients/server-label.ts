@@ -2,7 +2,7 @@
 import { nodes } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { type MachineRecord, waitUntil } from '@flotilla/cluster';
-import { withClients } from '../clients/clients.ts';
+import { withClients } from './clients.ts';
 import type { MachineContext } from '../context.ts';
 
 export const serverLabel = 'node-role.kubernetes.io/control-plane';

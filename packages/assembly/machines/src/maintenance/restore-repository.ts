@@ -282,7 +282,7 @@ async function restoreOrExplain(
   const words = `${shellWord(name)} -n ${shellWord(namespace)}${isPerNode ? ` --node ${shellWord(node)}` : ''}`;
   const isExcluded = claim.backupPolicy === 'exclude';
   if (liveCopy && !isExcluded && state !== 'present')
-    return `has no consistent backup, so its pods wait: \`flotilla volume restore ${words} --backup ${shortId(liveCopy)}\` restores its last live copy`;
+    return `has no consistent backup, so its pods wait: \`flotilla volume restore ${words} --backup ${shellWord(shortId(liveCopy))}\` restores its last live copy`;
   if (claim.awaitsData && !backup) return `has no backup, so its pods wait: ${describeRelease(claim)}`;
   if (claim.isLink || (state === 'unused' && (isExcluded || !backup))) return undefined;
   if (state === 'external') return "is in no backup, because its storage is not Flotilla's: its pods use what is there";

@@ -27,7 +27,7 @@ import {
 import { hasIdentity, withClients } from '../clients/clients.ts';
 import type { MemberReport } from '../components/reports.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
-import { serverLabel } from '../membership/server-label.ts';
+import { serverLabel } from '../clients/server-label.ts';
 import { askMembers, checkMachines, memberFindings, readPublished, reportedTimeMs } from '../status/cluster-checks.ts';
 import { addFirewallCommands } from '../status/firewall-remedies.ts';
 import { describeLostData, describeUpgradeWait } from '../supervisor/read-spec.ts';

@@ -39,7 +39,7 @@ import { httpsCall } from '../trust/https-call.ts';
 import { apiServers } from '../trust/tokens.ts';
 import { checkBesideVirtualAddress } from './addresses.ts';
 import { adviseOpeningHere, adviseOpeningServer, readFirewallSite, withAdvice } from './firewall-advice.ts';
-import { serverLabel } from '../membership/server-label.ts';
+import { serverLabel } from '../clients/server-label.ts';
 import {
   clockProblems,
   memberPorts,

@@ -22,7 +22,7 @@ import { type ClusterClients, hasIdentity, withClients, withNodeClient } from '.
 import { type MachineContext, requireRecord } from '../context.ts';
 import { readDatastore } from '../datastore.ts';
 import { checkRemoval, listMembers, removeLearner, removeMember } from '../membership/members.ts';
-import { serverLabel } from '../membership/server-label.ts';
+import { serverLabel } from '../clients/server-label.ts';
 import { keepLastSnapshot, lastSnapshotsOf } from '../snapshots/last-snapshot.ts';
 import { listSnapshots } from '../snapshots/snapshot-files.ts';
 import { isMemberRemoved, ownMember } from '../supervisor/read-spec.ts';

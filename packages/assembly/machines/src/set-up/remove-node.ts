@@ -7,7 +7,7 @@ import { withClients } from '../clients/clients.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { type StoreAdmin, checkRemoval, listMembers, removeMember } from '../membership/members.ts';
 import { faultTolerance } from '../membership/voters.ts';
-import { serverLabel } from '../membership/server-label.ts';
+import { serverLabel } from '../clients/server-label.ts';
 
 /**
  * Removes another machine from the cluster. Must be run on a server.

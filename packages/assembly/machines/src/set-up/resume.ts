@@ -21,7 +21,7 @@ import { type CheckedConfig, acceptConfig } from '../config/accepted-config.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { readDatastore } from '../datastore.ts';
 import { listMembers } from '../membership/members.ts';
-import { labelServer } from '../membership/server-label.ts';
+import { labelServer } from '../clients/server-label.ts';
 import { describeLostData, isMemberRemoved } from '../supervisor/read-spec.ts';
 import { awaitProcesses } from '../supervisor/readiness.ts';
 import type { MachineService } from '../supervisor/service.ts';

@@ -45,7 +45,7 @@ import {
 } from './firewall-advice.ts';
 import { checkInit } from './init.ts';
 import { checkJoin, checkSharedSettings, claimFile, obtainCredentials, withLearner } from './join.ts';
-import { labelServer } from '../membership/server-label.ts';
+import { labelServer } from '../clients/server-label.ts';
 import { undoSetUp } from './leave.ts';
 import * as preflight from './preflight.ts';
 import {

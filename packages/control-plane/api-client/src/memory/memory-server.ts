@@ -93,8 +93,15 @@ export function createMemoryServer(options: MemoryServerOptions = {}): MemorySer
   return server;
 }
 
+function holds({ history, elections }: MemoryServer, fence: Fence): boolean {
+  const name = leaseOfFence(fence);
+  if (!name) return elections.holds(fence);
+  const lease = history.get(collectionName(leases), storageKey(name.namespace, name.name)) as Lease | undefined;
+  return lease !== undefined && Buffer.compare(leaseFenceOf(lease).key, fence.key) === 0;
+}
+
 function transportTo(server: MemoryServer, dependencies: Required<MemoryServerOptions>): Transport {
-  const { history, elections } = server;
+  const { history } = server;
   const registry = memoryRegistry(history, dependencies);
   let isClosed = false;
   const begin = async (verb: MemoryVerb, ref: ResourceRef, body?: unknown): Promise<Target> => {
@@ -102,19 +109,13 @@ function transportTo(server: MemoryServer, dependencies: Required<MemoryServerOp
     await server.intercept({ verb, ref, body });
     return targetOf(ref, dependencies.customKinds);
   };
-  const holds = (fence: Fence): boolean => {
-    const name = leaseOfFence(fence);
-    if (!name) return elections.holds(fence);
-    const lease = history.get(collectionName(leases), storageKey(name.namespace, name.name)) as Lease | undefined;
-    return lease !== undefined && Buffer.compare(leaseFenceOf(lease).key, fence.key) === 0;
-  };
   const change = async (
     call: MemoryCall,
     fence: Fence | undefined,
     apply: (target: Target) => unknown,
   ): Promise<unknown> => {
     const target = await begin(call.verb, call.ref, call.body);
-    if (fence && !holds(fence)) throw leaderFenced(groupResourceOf(target), target.name, 'election');
+    if (fence && !holds(server, fence)) throw leaderFenced(groupResourceOf(target), target.name, 'election');
     const answer = apply(target);
     await server.interceptAnswer(call);
     return answer;

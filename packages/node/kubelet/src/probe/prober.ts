@@ -97,16 +97,8 @@ const eagerMinMs = 50;
 const eagerExecMinMs = 250;
 const eagerForMs = 30_000;
 
-export function createProber({
-  runtime,
-  dial,
-  targets,
-  freezer,
-  clock,
-  changed,
-  failed,
-  warned,
-}: ProberOptions): Prober {
+export function createProber({ changed, failed, warned, ...options }: ProberOptions): Prober {
+  const { clock } = options;
   const states = new Map<string, ProbeState>();
   let isTerminating = false;
   const loops = new Set<Promise<void>>();
@@ -132,9 +124,9 @@ export function createProber({
     const isWanted = (): boolean => !signal.aborted && (kind === 'Readiness' || !isTerminating);
     for (let runs = 1; isWanted(); runs++) {
       const timeoutMs = timeoutSeconds * 1000;
-      const target = { runtime, dial, targets, clock, pod, container, containerId, podAddress, timeoutMs, signal };
+      const target = { ...options, pod, container, containerId, podAddress, timeoutMs, signal };
       const act = (): Promise<CheckResult> => runProbeAction(probe, target);
-      const result = await (freezer?.shield(containerId, act) ?? act());
+      const result = await (options.freezer?.shield(containerId, act) ?? act());
       if (!isWanted()) return;
       if (kind === 'Readiness' && state.isReadinessPending && (result.success || runs >= failureThreshold)) {
         state.isReadinessPending = false;

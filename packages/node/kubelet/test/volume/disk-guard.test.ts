@@ -56,7 +56,7 @@ function openGuard(t: Test, root = temporaryDirectory(t)) {
       }
     },
     discard: (name: string) => moveToTrash(join(root, name), '{}', clock.wallMs()),
-    trash: () => listTrash(root).map(({ directory }) => directory.split('_').at(-1)),
+    trash: () => listTrash(root).map(({ directory }) => directory.split('_').at(-1) ?? ''),
     handles: () => guard.handles(readDisk()),
     async check(elapsedMs = 0) {
       await Promise.all([guard.check(relief, signal), setImmediate().then(() => clock.advance(elapsedMs))]);

@@ -58,6 +58,17 @@ const contentOf = ({ spec }: HelmRelease): string => shortDigest({ ...spec, char
  */
 const labelOf = (release: HelmRelease, revision: number): string => `${contentOf(release)}-${revision}`;
 
+/**
+ * Guards a release's records, and then reads them. A release that somebody else has installed is left unguarded, so that
+ * its owner can still upgrade it.
+ */
+async function guardedHistoryOf(context: DeployerContext, release: HelmRelease, signal: AbortSignal) {
+  const before = await historyOf(context.child, release, signal);
+  if (before.latest && !before.isOurs) return before;
+  const isNew = await guardRecords(context, [labeledRecords, guardOf(release)], signal);
+  return isNew ? historyOf(context.child, release, signal) : before;
+}
+
 export function helmDriver(context: DeployerContext, access: HelmAccess): Driver<HelmRelease> {
   const { child, clock } = context;
   const findType = typeFinder(child, clock);
@@ -67,20 +78,11 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
   const using = <T>({ spec }: HelmRelease, signal: AbortSignal, use: (helm: Helm) => Promise<T>) =>
     withHelm(access, AbortSignal.any([signal, timeoutSignal(300_000 + 5000 * (spec.timeoutSeconds ?? 0))]), use);
 
-  /**
-   * Guards a release's records, and then reads them. A release that somebody else has installed is left unguarded, so
-   * that its owner can still upgrade it.
-   */
-  const guardedHistoryOf = async (release: HelmRelease, signal: AbortSignal) => {
-    const before = await historyOf(child, release, signal);
-    if (known.has(targetOf(release)) || (before.latest && !before.isOurs)) return before;
-    const isNew = await guardRecords(context, [labeledRecords, guardOf(release)], signal);
-    return isNew ? historyOf(child, release, signal) : before;
-  };
-
   const install = async (release: HelmRelease, signal: AbortSignal): Promise<Installed> => {
     const { spec } = release;
-    const { latest, isOurs } = await guardedHistoryOf(release, signal);
+    const { latest, isOurs } = await (known.has(targetOf(release))
+      ? historyOf(child, release, signal)
+      : guardedHistoryOf(context, release, signal));
     const { status = 'uninstalled', version = '0', [digestLabel]: digest } = latest?.labels ?? {};
     const isInstall = status === 'uninstalled';
     if (latest && !isOurs)
