@@ -194,6 +194,7 @@ class Hub implements WatchHub {
     this.remove(watcher);
     watcher.nextRevision = nextRevision;
     this.#behind.add(watcher);
+    watcher.options.sink.fellBehind(watcher);
     this.#scheduleSlice();
   }
 

@@ -78,6 +78,8 @@ export class QueuedStream implements WatchStream, WatcherSink {
   readonly #hub: StreamHub;
   readonly #options: WatchStreamOptions;
   readonly #queue: ResponseQueue;
+  /** Includes every watcher that is behind or starts in the future, so that a progress request need not visit the rest. */
+  readonly #doubtful = new Set<Watcher>();
   /** Aborted when the stream closes. Only large revisions need it. */
   #closing: AbortController | undefined;
   #nextId = 0;
@@ -183,9 +185,14 @@ export class QueuedStream implements WatchStream, WatcherSink {
     this.#queue.push({ response: { send, drop: () => pin.release() }, watcher, eventCount, revision });
   }
 
+  fellBehind(watcher: Watcher): void {
+    this.#doubtful.add(watcher);
+  }
+
   sendCompacted(watcher: Watcher, compactRevision: number): void {
     const watch_id = watcher.options.id;
     this.watchers.delete(watch_id);
+    this.#doubtful.delete(watcher);
     this.#queue.answer({ header: this.#header(0), watch_id, canceled: true, compact_revision: compactRevision });
   }
 
@@ -223,6 +230,7 @@ export class QueuedStream implements WatchStream, WatcherSink {
     // it.
     this.#queue.answer({ header: this.#header(this.#hub.revision), watch_id: id, created: true });
     this.#hub.add(watcher);
+    if (!isAt(watcher, this.#hub.revision)) this.#doubtful.add(watcher);
     if (wantsProgress) this.#startProgress();
   }
 
@@ -240,6 +248,7 @@ export class QueuedStream implements WatchStream, WatcherSink {
     const watcher = this.watchers.get(id);
     if (!watcher) return;
     this.watchers.delete(id);
+    this.#doubtful.delete(watcher);
     this.#hub.remove(watcher);
     this.#queue.answer({ header: this.#header(this.#hub.revision), watch_id: id, canceled: true, cancel_reason });
   }
@@ -251,7 +260,10 @@ export class QueuedStream implements WatchStream, WatcherSink {
   #progressOfAll(): void {
     const { revision } = this.#hub;
     if (this.watchers.size === 0 || this.#hub.isFeeding) return;
-    for (const watcher of this.watchers.values()) if (!isAt(watcher, revision)) return;
+    for (const watcher of this.#doubtful) {
+      if (!isAt(watcher, revision)) return;
+      this.#doubtful.delete(watcher);
+    }
     this.#queue.answer({ header: this.#header(revision), watch_id: noWatchId }, { isProgress: true });
   }
 

@@ -16,6 +16,7 @@ export interface WatcherSink {
    */
   sendEvents(watchers: readonly Watcher[], batch: EventBatch): void;
   sendLarge(watcher: Watcher, large: LargeRevision): void;
+  fellBehind(watcher: Watcher): void;
   /** Cancels a watcher because the next revision that it needs has been compacted. */
   sendCompacted(watcher: Watcher, compactRevision: number): void;
 }

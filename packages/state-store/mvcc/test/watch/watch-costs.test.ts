@@ -64,6 +64,17 @@ t.test('a change for very many watchers is sent in slices, and progress is not r
   t.equal(sink.responses.length, 500);
 });
 
+t.test('a progress request visits no watcher that is up to date', async (t) => {
+  const sink = createOpenSink();
+  const stream = createTestHub(createStore()).hub.openStream({ header, maxFragmentBytes: Infinity, sink });
+  for (let i = 0; i < 100; i++) stream.receive({ create_request: { key: b(numbered(i)) } });
+  let visits = 0;
+  for (const watcher of (stream as unknown as { watchers: Map<number, object> }).watchers.values())
+    Object.defineProperty(watcher, 'isSynced', { get: () => ++visits > 0 });
+  stream.receive({ progress_request: {} });
+  t.strictSame([visits, sink.responses.length], [0, 101]);
+});
+
 t.test('a revision that is too large for memory is read at the pace of the client, as one response', async (t) => {
   const store = createStore();
   const { hub } = createTestHub(store, { maxGatheredBytes: 100_000, sliceWork: Infinity });

@@ -189,8 +189,8 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'a watcher misses a change',
     file: 'mvcc/dist/watch/watch-hub.js',
-    find: 'from: revisionBefore + 1, to: revision });',
-    replace: 'from: revisionBefore + (revision % 97 === 0 ? 2 : 1), to: revision });',
+    find: 'const from = this.#fedTo + 1;',
+    replace: 'const from = this.#fedTo + (this.revision % 97 === 0 ? 2 : 1);',
   },
   {
     name: 'a bookmark is sent to a watcher that is behind',
