@@ -1,7 +1,8 @@
 /**
  * Defines the response of the API server's `/flotilla/elections` endpoint, which reports the leader of each election.
- * Kubernetes has no such endpoint.
+ * Kubernetes has no such endpoint. It also names the terms of leaders that hold only a Lease.
  */
+import type { Lease } from './object.ts';
 
 export interface ElectionReport {
   readonly elections: readonly ElectionStatus[];
@@ -60,4 +61,17 @@ export function electionProblem({ name, holder, state }: ElectionStatus): string
   if (state === 'disconnected') return `${name} has no working leader: ${holder} has disconnected`;
   if (state === 'overdue') return `${name} has no working leader: ${holder} has stopped renewing its lease`;
   return state === 'vacant' && isBuiltinElection(name) ? `${name} has no leader` : undefined;
+}
+
+const termPrefix = '/flotilla/lease-terms/';
+
+/** Returns the name of the term that a stored Lease shows. It is the key of that leader's fence. */
+export function termOfLease({ metadata: { namespace, name, uid }, spec }: Lease): string {
+  return `${termPrefix}${namespace}/${name}/${uid}/${spec?.leaseTransitions ?? 0}/${spec?.holderIdentity}`;
+}
+
+/** Returns the Lease that a fence's key refers to, or undefined for the fence of another type of election. */
+export function leaseOfTerm(term: string): { readonly namespace: string; readonly name: string } | undefined {
+  const [namespace = '', name = ''] = term.slice(termPrefix.length).split('/');
+  return term.startsWith(termPrefix) ? { namespace, name } : undefined;
 }

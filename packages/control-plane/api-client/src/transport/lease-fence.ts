@@ -2,24 +2,17 @@
  * Builds the fence (fencing token) of a leader that holds only a Lease object. Flotilla's API server accepts a write
  * with such a fence while the Lease shows the same term. Other API servers ignore the fence.
  */
-import type { Lease } from '@flotilla/api';
+import { type Lease, leaseOfTerm, termOfLease } from '@flotilla/api';
 import { ApiError } from './errors.ts';
 import { type Fence, type Transport, type Write, writeAlone } from './transport.ts';
 
-const termPrefix = '/flotilla/lease-terms/';
-
 /** Returns the fence of the term that a stored Lease shows. */
-export function leaseFenceOf({ metadata: { namespace, name, uid, resourceVersion }, spec }: Lease): Fence {
-  const term = `${termPrefix}${namespace}/${name}/${uid}/${spec?.leaseTransitions ?? 0}/${spec?.holderIdentity}`;
-  return { key: Buffer.from(term), createRevision: Number(resourceVersion) };
+export function leaseFenceOf(lease: Lease): Fence {
+  return { key: Buffer.from(termOfLease(lease)), createRevision: Number(lease.metadata.resourceVersion) };
 }
 
-/** Returns the Lease that a fence refers to, or undefined for the fence of another type of election. */
-export function leaseOfFence({ key }: Fence): { readonly namespace: string; readonly name: string } | undefined {
-  const term = Buffer.from(key).toString();
-  const [namespace = '', name = ''] = term.slice(termPrefix.length).split('/');
-  return term.startsWith(termPrefix) ? { namespace, name } : undefined;
-}
+export const leaseOfFence = ({ key }: Fence): ReturnType<typeof leaseOfTerm> =>
+  leaseOfTerm(Buffer.from(key).toString());
 
 /**
  * Wraps a transport so that a write is resent without its fence if the server rejects the fence as malformed, as

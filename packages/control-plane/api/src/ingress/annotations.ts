@@ -108,6 +108,9 @@ function isOfOtherController(written: string): boolean {
   );
 }
 
+const settingOf = (key: string, value = ''): IngressSettings | undefined =>
+  implemented.get(`${key}=${value.toLowerCase()}`);
+
 const isHarmless = (key: string, value = ''): boolean =>
   harmless.some(([name, accepts]) => name.test(nameOf(key)) && accepts(value));
 
@@ -121,9 +124,11 @@ export const isHostWide = (key: string): boolean => hostWideNames.test(nameOf(ke
 export function listServiceProtections(service: Service): readonly string[] {
   const { annotations = {} } = service.metadata;
   const waived = waiversOf(service);
+  // Those that Flotilla implements are ingress-nginx's, which reads them only from an Ingress.
   return Object.keys(annotations).filter(
     (key) =>
       !waived.has(key) &&
+      !settingOf(key, annotations[key]) &&
       (serviceProtectionKeys.test(key) || (isOfOtherController(key) && !isHarmless(key, annotations[key]))),
   );
 }
@@ -151,7 +156,7 @@ export function judgeIngressAnnotations(ingress: Ingress): {
   const blocking: string[] = [];
   const ignored: string[] = [];
   for (const key of Object.keys(annotations).filter(isOfOtherController).sort()) {
-    const setting = implemented.get(`${key}=${annotations[key]?.toLowerCase()}`);
+    const setting = settingOf(key, annotations[key]);
     if (waived.has(key) || isHarmless(key, annotations[key])) ignored.push(key);
     else if (setting) Object.assign(settings, setting);
     else blocking.push(key);

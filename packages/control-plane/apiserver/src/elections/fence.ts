@@ -19,14 +19,14 @@
  * users. Both rules are transaction compares, so they hold on every API server, and also for a write that changes
  * nothing.
  */
-import { type GroupResource, badRequest, forbidden, leaderFenced } from '@flotilla/api';
+import { type GroupResource, badRequest, forbidden, leaderFenced, leaseOfTerm } from '@flotilla/api';
 import { decodeUtf8, memoizeRecent } from '@flotilla/base';
 import { type KeyValue, prefixRange } from '@flotilla/store-client';
 import { controllerAccounts, controllerManager } from '../authorization/bootstrap/bindings.ts';
 import { type Requester, electionIdentity } from '../request/user.ts';
 import type { Guard } from '../store/guard.ts';
 import { campaignsPrefix, lastWinnerKey, leaseOwnerKey, parseCandidateKey } from './keys.ts';
-import { holdsLease, isLeaseTerm } from './lease-fence.ts';
+import { holdsLease } from './lease-fence.ts';
 
 /** The fencing token that a leader sends with each write: its candidate key and that key's create revision. */
 export interface Fence {
@@ -46,7 +46,7 @@ export interface FencedWrite {
  */
 export function fenceGuards(requester: Requester, fence: Fence | undefined, write: FencedWrite): readonly Guard[] {
   const identity = electionIdentity(requester);
-  if (fence && !isLeaseTerm(fence.key))
+  if (fence && !leaseOfTerm(fence.key))
     return [leads(controllerAccounts.has(identity) ? controllerManager : identity, fence, write)];
   const users = requester.impersonator ? [identity, requester.user.name] : [identity];
   const guards = users.filter(isBuiltInCandidate).map((user) => campaignsNowhere(user, write));

@@ -8,18 +8,10 @@
  *
  * Such a fence needs no permission, because it can only make a write fail.
  */
-import { type Lease, leases } from '@flotilla/api';
+import { type Lease, leaseOfTerm, leases, termOfLease } from '@flotilla/api';
 import { memoizeRecent } from '@flotilla/base';
 import { decodeStored } from '../cache/version.ts';
 import type { Guard } from '../store/guard.ts';
-
-const termPrefix = '/flotilla/lease-terms/';
-
-export const isLeaseTerm = (key: string): boolean => key.startsWith(termPrefix);
-
-function termOf({ metadata: { namespace, name, uid }, spec }: Lease): string {
-  return `${termPrefix}${namespace}/${name}/${uid}/${spec?.leaseTransitions ?? 0}/${spec?.holderIdentity}`;
-}
 
 /** The last revision of its Lease that this server has seen showing each term. */
 const confirmed = memoizeRecent(1024, (_term: string): { revision: number | undefined } => ({ revision: undefined }));
@@ -29,7 +21,7 @@ const confirmed = memoizeRecent(1024, (_term: string): { revision: number | unde
  * @param fenced builds the error for a term that has ended
  */
 export function holdsLease(term: string, acquiredRevision: number, fenced: (election: string) => Error): Guard {
-  const [namespace, name = ''] = term.slice(termPrefix.length).split('/');
+  const { namespace, name = '' } = leaseOfTerm(term) ?? {};
   const key = `${leases.resource.storagePrefix}${namespace}/${name}`;
   const known = confirmed(term);
   // The revision 0 would match a Lease that does not exist.
@@ -39,7 +31,7 @@ export function holdsLease(term: string, acquiredRevision: number, fenced: (elec
     probes: [{ key }],
     verdict([found]) {
       const stored = found?.[0];
-      if (!stored || termOf(decodeStored(stored.value) as Lease) !== term) throw fenced(name);
+      if (!stored || termOfLease(decodeStored(stored.value) as Lease) !== term) throw fenced(name);
       known.revision = stored.modRevision;
       return stored.modRevision === operand ? 'held' : 'retry';
     },
