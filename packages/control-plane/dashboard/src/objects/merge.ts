@@ -1,8 +1,11 @@
 /** Edits the text of a draft on the user's behalf, and leaves all else in it as it was typed. */
-import { formatYamlDocument } from '@flotilla/base/yaml';
-import { isMap, isScalar, parseDocument } from 'yaml';
+import { formatYaml, formatYamlDocument } from '@flotilla/base/yaml';
+import { type Document, isMap, isScalar, parseDocument } from 'yaml';
 
 type Path = readonly (string | number)[];
+
+/** Keeps every scalar as text, so that values such as `0644` and `yes` stay as they were typed. */
+const parseVerbatim = (text: string): Document => parseDocument(text, { schema: 'failsafe' });
 
 const isContainer = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null;
 
@@ -13,13 +16,13 @@ function isSame(one: unknown, other: unknown): boolean {
 
 /** Returns the resourceVersion that a text names, or an empty string. */
 export function readVersion(text: string): string {
-  const version = parseDocument(text, { schema: 'failsafe' }).getIn(['metadata', 'resourceVersion']);
+  const version = parseVerbatim(text).getIn(['metadata', 'resourceVersion']);
   return typeof version === 'string' && !/^(0|null|~)$/.test(version) ? version : '';
 }
 
 /** Returns the text with this resourceVersion, or undefined if it has no `metadata` to put it in. */
 export function withVersion(text: string, version: string): string | undefined {
-  const metadata = parseDocument(text, { schema: 'failsafe' }).get('metadata');
+  const metadata = parseVerbatim(text).get('metadata');
   if (!isMap(metadata)) return undefined;
   const present = metadata.get('resourceVersion', true);
   if (present?.range) return `${text.slice(0, present.range[0]).trimEnd()} "${version}"${text.slice(present.range[1])}`;
@@ -30,6 +33,13 @@ export function withVersion(text: string, version: string): string | undefined {
   return `${text.slice(0, start)}"resourceVersion": "${version}"${separator}${text.slice(start)}`;
 }
 
+function setField(document: Document, path: Path, value: unknown): void {
+  if (value === undefined) return void document.deleteIn(path);
+  const key = path.at(-1);
+  const node = (one: unknown): unknown => parseVerbatim(formatYaml(one)).contents;
+  document.setIn([...path.slice(0, -1), document.hasIn(path) ? key : node(key)], node(value));
+}
+
 export interface Merged {
   readonly text: string;
   /** The fields that both sides have changed. The text keeps its own values for them. */
@@ -38,13 +48,12 @@ export interface Merged {
 
 /** Adds to a text the changes that have led from `base` to `current`. Returns undefined if it is no valid YAML map. */
 export function mergeChanges(text: string, { base, current }: Record<'base' | 'current', unknown>): Merged | undefined {
-  const document = parseDocument(text, { compat: 'yaml-1.1' });
+  const document = parseVerbatim(text);
   if (document.errors.length > 0 || !isMap(document.contents)) return undefined;
   const conflicts: string[] = [];
   const merge = (path: Path, old: unknown, theirs: unknown, own: unknown): void => {
     if (isSame(old, theirs) || isSame(own, theirs)) return;
-    if (isSame(old, own))
-      return void (theirs === undefined ? document.deleteIn(path) : document.setIn(path, document.createNode(theirs)));
+    if (isSame(old, own)) return setField(document, path, theirs);
     const before = old ?? {};
     // Items of lists are matched by their position, which is safe only if neither side has added or removed one.
     const lengths = [before, theirs, own].map((one) => (Array.isArray(one) ? one.length : undefined));
@@ -53,6 +62,6 @@ export function mergeChanges(text: string, { base, current }: Record<'base' | 'c
     for (const key of Object.keys({ ...before, ...theirs }))
       merge([...path, Array.isArray(own) ? Number(key) : key], before[key], theirs[key], own[key]);
   };
-  merge([], base, current, document.toJS());
+  merge([], base, current, parseDocument(text, { version: '1.1' }).toJS());
   return { text: formatYamlDocument(document), conflicts };
 }

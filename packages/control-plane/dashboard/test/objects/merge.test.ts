@@ -25,8 +25,8 @@ void t.test('withVersion sets the resourceVersion in every style, and changes no
 
 void t.test("mergeChanges adds the others' changes, and names the fields that both sides have changed", async (t) => {
   const base = { gone: 1, both: 1, list: [{ a: 1, b: 1 }], ports: [1], blank: ' \n' };
-  const current = { both: 2, list: [{ a: 1, b: 2 }], ports: [1, 2], blank: ' \n', labels: { new: 'yes' } };
-  const text = `${formatYaml({ ...base, both: 3, list: [{ a: 3, b: 1 }], ports: [3] })}mode: 0644 # mine\n`;
+  const current = { both: 2, list: [{ a: 1, b: 2 }], ports: [1, 2], blank: ' \n', labels: { new: 'yes' }, on: 1 };
+  const text = `${formatYaml({ ...base, both: 3, list: [{ a: 3, b: 1 }], ports: [3] })}mode: 0644 # mine\nempty:\n`;
   const merged = mergeChanges(text, { base, current });
   t.strictSame(merged?.conflicts, ['both', 'ports']);
   t.strictSame(parse(merged?.text ?? '', { version: '1.1' }), {
@@ -35,6 +35,7 @@ void t.test("mergeChanges adds the others' changes, and names the fields that bo
     list: [{ a: 3, b: 2 }],
     ports: [3],
     mode: 0o644,
+    empty: null,
   });
   t.equal(mergeChanges('a: [', { base, current }), undefined);
 });
