@@ -38,7 +38,7 @@ const databases = {
     ready: 'true',
     fill: `${sqlite} 'create table a (id integer primary key, n, pad); insert into a select value, 0, zeroblob(950) from generate_series(1, ${rows})'`,
     write: `yes 'begin; ${transfer('-')} ${transfer('+')} commit;' | ${sqlite}`,
-    check: `${sqlite} "select 'sound' from a, pragma_integrity_check having sum(n) = 0 and max(n) > 0 and count(*) = ${rows} and integrity_check = 'ok'"`,
+    check: `${sqlite} "select iif(sum(n) = 0 and max(n) > 0 and count(*) = ${rows}, 'sound', '') from a where (select * from pragma_integrity_check) = 'ok'"`,
   },
   redis: {
     serve: "exec /usr/bin/redis-server --appendonly yes --save '' --auto-aof-rewrite-min-size 1mb",

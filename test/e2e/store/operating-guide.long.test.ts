@@ -93,6 +93,7 @@ void t.test(
     await follow('Recover from a lost quorum', 1);
     await runOrExplain(a, 'etcdctl del greeting');
     await follow('Restore a snapshot', 3);
+    await follow('Upgrade', 3);
     await follow('Move from or to etcd', 3);
     t.strictSame(sections, []);
   },

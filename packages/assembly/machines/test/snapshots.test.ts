@@ -156,9 +156,9 @@ t.test('the snapshots component takes a due snapshot exactly once, and removes e
   const [api, clock, directory] = [
     createMemoryServer().client(),
     createSteppedClock(),
-    createDirectory(t, { '2026-01-01T00-00-00Z.db': '' }),
+    createDirectory(t, { '2026-06-01T10-30-00Z.db': '' }),
   ];
-  await create(api, configMaps, { metadata: schedulePlace, data: { retention: '1' } });
+  await create(api, configMaps, { metadata: schedulePlace, data: { interval: '1h', retention: '1' } });
   const { logger } = await startKind(t, 'snapshots', { directory }, { clock, admin: { api, etcd } });
   await clock.step();
   await clock.step();

@@ -475,11 +475,11 @@ t.test('a copy whose files changed fails the run and is marked, until that is ac
 t.test('a claim on foreign storage is recorded as failed until it is excluded', async (t) => {
   const { session, api, findings } = await openCluster(t);
   await addClaim(api, 'nfs', { node: 'one', isExternal: true });
-  await runManualBackup(session);
+  await runExpiring(session);
   t.match(await findings(), [/^claim default\/nfs was not backed up: its storage is not Flotilla's/]);
   t.match((await listOwnBackups(session)).omissions, [{ subject: named('nfs'), outcome: 'failed' }]);
   await changeBackupPolicy(session, named('nfs'), { policy: 'exclude', undo: false });
-  t.strictSame([await findings(), await runManualBackup(session)], [[], flawless]);
+  t.strictSame([await findings(), await runExpiring(session)], [[], flawless]);
   t.match(await listOwnBackups(session), { omissions: [{ run: 2, outcome: 'excluded' }], leftovers: { length: 0 } });
 });
 

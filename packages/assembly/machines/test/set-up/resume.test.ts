@@ -1,6 +1,6 @@
 /** Tests `init` and `join` on a machine that is already set up. */
 import { rmSync } from 'node:fs';
-import { configMaps, unauthorized } from '@flotilla/api';
+import { configMaps, nodes, unauthorized } from '@flotilla/api';
 import { create } from '@flotilla/api-client/test/support/objects';
 import { type MachineRecord, authorityHash, processIdentity, readApiServers, writeRunning } from '@flotilla/cluster';
 import { createFiles } from '@flotilla/linux/test/support/bench';
@@ -16,6 +16,7 @@ async function createRunningMachine(t: Test, record: MachineRecord) {
   const { context, state, authority } = machine;
   const running = { pid: process.pid, identity: processIdentity(process.pid), ready: true, processes: [] };
   writeRunning(state.running, running as never);
+  await create(machine.api, nodes, { metadata: { name: record.nodeName } });
   const starts: unknown[] = [];
   const service = {
     start: (options: unknown) => Promise.resolve(void starts.push(options)),
