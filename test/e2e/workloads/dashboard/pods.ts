@@ -36,6 +36,7 @@ export async function testPods(t: Test, dashboard: Dashboard): Promise<void> {
     await page.goBack();
     await shows(t, region('Pods'), 'Pods 1');
     t.equal(await page.getByRole('searchbox').inputValue(), filter);
+    await page.getByRole('searchbox').clear();
   });
 
   await t.test('logs in six tabs leave a connection for a seventh', async (t) => {

@@ -63,5 +63,6 @@ export function mergeChanges(text: string, { base, current }: Record<'base' | 'c
       merge([...path, Array.isArray(own) ? Number(key) : key], before[key], theirs[key], own[key]);
   };
   merge([], base, current, parseDocument(text, { version: '1.1' }).toJS());
-  return { text: formatYamlDocument(document), conflicts };
+  // Without the marker, the API server would mistake a flow-style map for JSON.
+  return { text: formatYamlDocument(document).replace(/^(?=\{)/, '---\n'), conflicts };
 }
