@@ -79,6 +79,10 @@ export function manyWatchersShape(dice: Dice): Shape<StoreSite> {
     'a key each': [(i) => ({ key: keyAt(i), range_end: null }), () => 2000],
     'a range each': [(i) => ({ key: keyAt(i), range_end: keyAt(i + 1) }), () => 2000],
     'the same key': [() => ({ key: keyAt(0), range_end: null }), (count) => count],
+    'wide ranges that filter out all events': [
+      (i) => ({ key: keyAt(0), range_end: keyAt(2000 + i), filters: [NOPUT, NODELETE] }),
+      () => 0,
+    ],
     'nested ranges': [(i) => ({ key: keyAt(1990), range_end: keyAt(2000 + i) }), (count) => 10 * count],
   };
   const [kind, [keysOf, coveredBy]] = dice.pick(Object.entries(kinds));

@@ -61,9 +61,8 @@ export function* feedWatchers(options: FeedOptions): Generator<void, void> {
     if (record.main !== revision && feed.isHalfFull) yield* feed.sendAll();
     revision = record.main;
     const event = new WatchEvent(record, source, slice);
-    for (const classes of index.match(event.key)) {
+    for (const classes of index.match(event)) {
       for (const watchers of classes) {
-        if (!event.isFor(watchers)) continue;
         if (feed.isDue(watchers, event)) yield* feed.sendEarlier(watchers, event);
         feed.gather(watchers, event);
         if ((slice.left -= workOf.key) <= 0) yield;

@@ -51,7 +51,7 @@ export class WatchEvent {
   readonly revision: number;
   readonly sub: number;
   readonly key: Uint8Array;
-  readonly #isTombstone: boolean;
+  readonly isTombstone: boolean;
   readonly #version: Uint8Array;
   readonly #source: EventSource;
   readonly #slice: Slice;
@@ -64,7 +64,7 @@ export class WatchEvent {
     this.revision = record.main;
     this.sub = record.sub;
     this.key = record.key();
-    this.#isTombstone = record.isTombstone;
+    this.isTombstone = record.isTombstone;
     this.#version = record.version();
     this.#source = source;
     this.#slice = slice;
@@ -72,7 +72,7 @@ export class WatchEvent {
 
   /** Returns true if the event passes the class's filters. */
   isFor({ wantsDeletes, wantsPuts }: WatcherClass): boolean {
-    return this.#isTombstone ? wantsDeletes : wantsPuts;
+    return this.isTombstone ? wantsDeletes : wantsPuts;
   }
 
   /** Returns true if the event has already been encoded in the form that the class wants. */
@@ -97,7 +97,7 @@ export class WatchEvent {
     if (this.#previous === undefined) {
       const { keyspace, compactRevision } = this.#source;
       const view = new View(keyspace, this.revision - 1);
-      const isCreate = !this.#isTombstone && decodeKeyVersion(this.#version).createRevision === this.revision;
+      const isCreate = !this.isTombstone && decodeKeyVersion(this.#version).createRevision === this.revision;
       const id = isCreate || view.main < compactRevision ? undefined : view.find(this.key);
       this.#previous = id === undefined ? null : { view, id };
     }
@@ -106,7 +106,7 @@ export class WatchEvent {
 
   #contentLength(previousLength: number | undefined): number {
     const previous = previousLength === undefined ? 0 : framedLength(previousLength);
-    return (this.#isTombstone ? 2 : 0) + framedLength(this.#version.length) + previous;
+    return (this.isTombstone ? 2 : 0) + framedLength(this.#version.length) + previous;
   }
 
   #frame(previous: Uint8Array | undefined): FramedEvent {
@@ -115,7 +115,7 @@ export class WatchEvent {
     this.#slice.left -= workOf.copy(length);
     bytes[0] = tags.events;
     let at = writeVarint(bytes, 1, length);
-    if (this.#isTombstone) {
+    if (this.isTombstone) {
       bytes[at++] = tags.type;
       bytes[at++] = deleteType;
     }

@@ -16,7 +16,41 @@ export interface WatcherClass {
   readonly members: Set<Watcher>;
 }
 
+/** Keeps the watchers of each filter apart, so that an event costs nothing for those that don't want its type. */
 export class WatcherIndex {
+  readonly #ofAll = new KeyIndex();
+  readonly #ofPuts = new KeyIndex();
+  readonly #ofDeletes = new KeyIndex();
+
+  /** True if no watcher wants any event. */
+  get isEmpty(): boolean {
+    return this.#ofAll.isEmpty && this.#ofPuts.isEmpty && this.#ofDeletes.isEmpty;
+  }
+
+  add(watcher: Watcher): void {
+    this.#indexFor(watcher)?.add(watcher);
+  }
+
+  remove(watcher: Watcher): void {
+    this.#indexFor(watcher)?.remove(watcher);
+  }
+
+  /** Returns the classes that want a change, grouped by interval. */
+  match({ key, isTombstone }: { readonly key: Uint8Array; readonly isTombstone: boolean }): readonly Classes[] {
+    const filtered = isTombstone ? this.#ofDeletes : this.#ofPuts;
+    const found = this.#ofAll.match(key);
+    return filtered.isEmpty ? found : found.concat(filtered.match(key));
+  }
+
+  #indexFor({ options: { wantsPuts, wantsDeletes } }: Watcher): KeyIndex | undefined {
+    if (wantsPuts) return wantsDeletes ? this.#ofAll : this.#ofPuts;
+    return wantsDeletes ? this.#ofDeletes : undefined;
+  }
+}
+
+type Classes = readonly WatcherClass[];
+
+class KeyIndex {
   readonly #points = new Map<string, WatcherClass[]>();
   readonly #ranges = new IntervalTree<WatcherClass[]>();
 
@@ -46,8 +80,7 @@ export class WatcherIndex {
     else this.#ranges.delete(text);
   }
 
-  /** Returns the classes whose interval contains `key`, grouped by interval. */
-  match(key: Uint8Array): readonly (readonly WatcherClass[])[] {
+  match(key: Uint8Array): readonly Classes[] {
     const text = bytesToText(key);
     const found = this.#ranges.find(text);
     const point = this.#points.size > 0 ? this.#points.get(text) : undefined;
@@ -58,9 +91,7 @@ export class WatcherIndex {
 
 function classFor(classes: WatcherClass[], { options }: Watcher): WatcherClass {
   const { interval, wantsPuts, wantsDeletes, wantsPrevious } = options;
-  const found = classes.find(
-    (one) => one.wantsPuts === wantsPuts && one.wantsDeletes === wantsDeletes && one.wantsPrevious === wantsPrevious,
-  );
+  const found = classes.find((one) => one.wantsPrevious === wantsPrevious);
   if (found) return found;
   const made = { interval, wantsPuts, wantsDeletes, wantsPrevious, members: new Set<Watcher>() };
   classes.push(made);

@@ -5,6 +5,8 @@ import t from 'tap';
 import { type Store, createStore } from '@flotilla/mvcc';
 import { type Paced, etcdserverpb } from '@flotilla/wire';
 import { IntervalTree } from '../../dist/requests/interval-tree.js';
+import { toKeyInterval } from '../../dist/requests/interval.js';
+import { WatcherIndex } from '../../dist/watch/watcher-index.js';
 import { all, b, text } from '../support/kv-harness.ts';
 import { execute } from '../support/server.ts';
 import { type TestStream, createOpenSink, createTestHub } from '../support/watching.ts';
@@ -62,6 +64,16 @@ t.test('a change for very many watchers is sent in slices, and progress is not r
   t.ok(slices >= 3, `${slices} slices`);
   t.same(new Set(sink.responses.map(({ events }) => events.length)), new Set([1000]));
   t.equal(sink.responses.length, 500);
+});
+
+t.test('an event visits no watcher that filters it out', async (t) => {
+  const index = new WatcherIndex();
+  for (let i = 0; i < 300; i++) {
+    const interval = toKeyInterval(b('k'), b(`l${i}`));
+    index.add({ options: { interval, wantsPuts: i < 10, wantsDeletes: i < 3 || i >= 200 } } as never);
+  }
+  const visited = [false, true].map((isTombstone) => index.match({ key: b('k1'), isTombstone }).length);
+  t.strictSame(visited, [10, 103]);
 });
 
 t.test('a progress request visits no watcher that is up to date', async (t) => {
