@@ -6,7 +6,7 @@ import { busyboxImage } from '../../support/hosts/containers.ts';
 import { hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
 import { makeRepositoryKeyCheap } from '../../support/restic.ts';
 import { missingTools } from '../../support/tools.ts';
-import { claimManifest } from '../machines/backup-workloads.ts';
+import { claimManifest } from '../backups/backup-workloads.ts';
 import { eventually, startMachine } from '../machines/machines.ts';
 import { kubectlOn } from '../machines/web-workload.ts';
 

@@ -155,7 +155,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'macos',
         'minimal',
       ].flatMap((name) => [`${name}: the README and the first tutorial work`, `${name}: make test passes`]),
-      'e2e/machines/backups.long.test.ts': [
+      'e2e/backups/backups.long.test.ts': [
         'exactly one server takes the scheduled backup after the server that configured the schedule is lost',
       ],
       'e2e/machines/cluster.test.ts': [

@@ -96,9 +96,10 @@ const eagerMinMs = 50;
  */
 const eagerExecMinMs = 250;
 const eagerForMs = 30_000;
+const neverFrozen: Pick<PodFreezer, 'shield'> = { shield: (_, probe) => probe() };
 
 export function createProber({ changed, failed, warned, ...options }: ProberOptions): Prober {
-  const { clock } = options;
+  const { clock, freezer = neverFrozen } = options;
   const states = new Map<string, ProbeState>();
   let isTerminating = false;
   const loops = new Set<Promise<void>>();
@@ -125,8 +126,7 @@ export function createProber({ changed, failed, warned, ...options }: ProberOpti
     for (let runs = 1; isWanted(); runs++) {
       const timeoutMs = timeoutSeconds * 1000;
       const target = { ...options, pod, container, containerId, podAddress, timeoutMs, signal };
-      const act = (): Promise<CheckResult> => runProbeAction(probe, target);
-      const result = await (options.freezer?.shield(containerId, act) ?? act());
+      const result = await freezer.shield(containerId, () => runProbeAction(probe, target));
       if (!isWanted()) return;
       if (kind === 'Readiness' && state.isReadinessPending && (result.success || runs >= failureThreshold)) {
         state.isReadinessPending = false;

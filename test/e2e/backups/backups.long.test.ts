@@ -22,8 +22,8 @@ import {
   startMachine,
   startMachineCluster,
   stateDirectory,
-} from './machines.ts';
-import { untilFindings } from './status.ts';
+} from '../machines/machines.ts';
+import { untilFindings } from '../machines/status.ts';
 
 const password = 'only-servers-know-this';
 const skip = hostsMissing() || missingTools('restic', 'sqlite3', 'kubectl') || postgresMissing;

@@ -13,7 +13,7 @@ import { missingTools } from '../../support/tools.ts';
 import { postgresImage, postgresMissing, postgresVolumePath } from '../workloads/postgres.ts';
 import { programEntries } from '../workloads/program-entries.ts';
 import { claimManifest } from './backup-workloads.ts';
-import { eventually, startMachine, stateDirectory } from './machines.ts';
+import { eventually, startMachine, stateDirectory } from '../machines/machines.ts';
 
 const megabytes = Number(process.env['DATA_MB'] ?? sized({ small: 15, full: 300 }));
 const rows = megabytes * 1000;
