@@ -124,11 +124,11 @@ export const isHostWide = (key: string): boolean => hostWideNames.test(nameOf(ke
 export function listServiceProtections(service: Service): readonly string[] {
   const { annotations = {} } = service.metadata;
   const waived = waiversOf(service);
-  // Those that Flotilla implements are ingress-nginx's, which reads them only from an Ingress.
   return Object.keys(annotations).filter(
     (key) =>
       !waived.has(key) &&
-      !settingOf(key, annotations[key]) &&
+      // Plain gRPC is the one implemented setting that asks for no protection.
+      settingOf(key, annotations[key])?.backendProtocol !== 'h2c' &&
       (serviceProtectionKeys.test(key) || (isOfOtherController(key) && !isHarmless(key, annotations[key]))),
   );
 }
