@@ -21,7 +21,7 @@ export interface Replacement {
   readonly kept: readonly Workload[];
 }
 
-function slotOf({ metadata }: KubeObject): string | undefined {
+export function slotOf({ metadata }: KubeObject): string | undefined {
   return metadata.labels?.[slotLabel];
 }
 

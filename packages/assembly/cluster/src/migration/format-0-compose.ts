@@ -10,7 +10,7 @@ import { type ApiClient, isConflict, unlessNotFound } from '@flotilla/api-client
 import {
   type StackService,
   type StackServiceSpec,
-  slotLabel,
+  slotOf,
   stackServiceDefinition,
   stackServices,
 } from '@flotilla/compose/controller';
@@ -26,7 +26,7 @@ export async function withMigratedServices(api: ApiClient, install: () => Promis
     const nodesOf = ({ metadata: { namespace, name } }: StackService): readonly string[] =>
       items
         .filter(({ metadata }) => metadata.namespace === namespace && metadata.labels?.[serviceLabel] === name)
-        .toSorted((a, b) => Number(a.metadata.labels?.[slotLabel] ?? 0) - Number(b.metadata.labels?.[slotLabel] ?? 0))
+        .toSorted((a, b) => Number(slotOf(a) ?? 0) - Number(slotOf(b) ?? 0))
         .flatMap(({ spec }) => spec.nodeName ?? []);
     await changeSpecs(api, (spec, service) => migrateSpec(spec, service, nodesOf(service)));
   }
