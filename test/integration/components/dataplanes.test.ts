@@ -299,8 +299,6 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       t,
       { node },
     ) {
-      const missing = missingTools('conntrack');
-      if (missing) return t.plan(0, `SKIP ${missing}`);
       const spec = { clusterIP: '10.96.1.13', ports: [{ port: 53, protocol: 'UDP' }] };
       const service = { transport: 'UDP', host: spec.clusterIP, port: 53 } as const;
       for (const address of far) {
@@ -313,8 +311,6 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       t,
       { node, outside },
     ) {
-      const missing = missingTools('conntrack');
-      if (missing) return t.plan(0, `SKIP ${missing}`);
       const early = { transport: 'UDP', host: externalAddress, port: 54, clientPort: 5_354 } as const;
       await outside.askUntil(early, isRefused);
       const spec = { clusterIP: '10.96.1.18', externalIPs: [externalAddress], ports: [{ port: 54, protocol: 'UDP' }] };
@@ -338,7 +334,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await write(unhealthy, far[1]);
       await node.askUntil(service, isFrom(far[1]));
       t.same(new Set(await answersOf(node, spec.clusterIP, endpointPort)), new Set([far[1]]));
-      const flow = { ...service, transport: 'UDP', ...(!missingTools('conntrack') && { clientPort: 5_356 }) } as const;
+      const flow = { ...service, transport: 'UDP', clientPort: 5_356 } as const;
       await node.askUntil(flow, isFrom(far[1]));
       await write(unhealthy);
       await node.askUntil(flow, isFrom(far[0]));

@@ -306,7 +306,6 @@ t.test(
 
     await t.test(
       'a new pod does not inherit the tracked connections of the previous pod with the same IP address',
-      { skip: missingTools('conntrack') },
       async (t) => {
         const place = { transport: 'UDP', host: receiverAddress, port: 53 } as const;
         const flow = { ...place, clientPort: 5_353 };

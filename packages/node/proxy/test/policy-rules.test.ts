@@ -128,7 +128,6 @@ t.test(
     const table = { apply: async (parts: Parts) => void closed.push(membersOf(parts, 'vacated')) };
     const vacated = trackVacatedAddresses({
       tables: [{ family: 'IPv4', table }],
-      onConntrackMissing: () => undefined,
       clock,
       logger: silentLogger,
     });

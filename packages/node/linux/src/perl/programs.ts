@@ -7,6 +7,7 @@ import { declareConstants } from './constants.ts';
 
 const scripts = {
   'address-spaces': readScript(new URL('./address-spaces.pl', import.meta.url)),
+  connections: readScript(new URL('./connections.pl', import.meta.url)),
   'descriptor-tables': readScript(new URL('./descriptor-tables.pl', import.meta.url)),
   freeze: readScript(new URL('./freeze.pl', import.meta.url)),
   owners: readScript(new URL('./owners.pl', import.meta.url)),

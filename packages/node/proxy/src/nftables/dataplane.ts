@@ -69,7 +69,7 @@ export function nftablesDataplane({ families, clusterRanges, keeper, notices, lo
         notices.denied(route, {
           reason: 'FlowsNotMoved',
           message:
-            "stale UDP conntrack entries can't be cleared, so clients may stick to a removed endpoint: install the conntrack package",
+            "stale UDP conntrack entries can't be cleared, so clients may stick to a removed endpoint: load the kernel module nf_conntrack_netlink",
         });
       }
     },

@@ -108,11 +108,7 @@ export function keepPolicies(
     await Promise.all([begun, checkingSources]);
     if (!isFollowing) reportLoaded();
   });
-  const onConntrackMissing = (): void => {
-    const message = `on node ${nodeName} a pod can inherit the connections of a deleted pod whose address it reuses: install the conntrack package`;
-    for (const policy of known.list()) warn(policy, 'ConnectionsNotForgotten', message);
-  };
-  const vacated = trackVacatedAddresses({ tables: sourceTables, onConntrackMissing, clock, logger });
+  const vacated = trackVacatedAddresses({ tables: sourceTables, clock, logger });
 
   const rewrite = async (): Promise<(address: Vacated) => boolean> => {
     // A policy means nothing while a pod can forge its address.
@@ -138,7 +134,7 @@ export function keepPolicies(
         async (error: unknown) => {
           isStale = true;
           logger.warn('NetworkPolicies are not being enforced', { reason: errorMessageOf(error) });
-          reportLoaded(`nftables rejected its rules (${errorMessageOf(error)})`);
+          reportLoaded(`the kernel rejected its rules (${errorMessageOf(error)})`);
           await sleep(clock, retryMs, group.signal);
           return false;
         },

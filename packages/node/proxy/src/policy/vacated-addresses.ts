@@ -8,16 +8,15 @@
  *   the address are deleted.
  */
 import { type Clock, type IpFamily, type Logger, type Timer, ipFamilyOf, errorMessageOf } from '@flotilla/base';
-import { runProgram } from '@flotilla/base/child-process';
-import { toolEnvironment } from '@flotilla/linux';
+import { deleteConnectionsOf } from '@flotilla/linux';
 import type { NftTable } from '../nftables/nft-table.ts';
 
 export interface VacatedAddresses {
   /** Records that a pod has released its IP address. */
   add(address: string, origin: { readonly wasOnNode: boolean }): void;
   /**
-   * Runs a rewrite of the policy rules. Afterwards it unblocks the addresses that were released before the call, and
-   * deletes their conntrack entries where needed.
+   * Runs a rewrite of the policy rules. Afterwards it deletes the conntrack entries of the addresses that were
+   * released before the call, where needed, and unblocks these addresses. If it rejects, they stay blocked.
    * @param rewrite must read the current pods when it is called. Resolves to a predicate that is true if the conntrack
    *   entries of a released address affect this node's policies.
    */
@@ -32,8 +31,6 @@ export interface Vacated {
 export interface VacatedOptions {
   /** The nftables table of each IP family that contains the set `vacated`, whose addresses are blocked. */
   readonly tables: readonly { readonly family: IpFamily; readonly table: Pick<NftTable, 'apply'> }[];
-  /** Called if the program `conntrack` can't be started. */
-  readonly onConntrackMissing: () => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -45,12 +42,11 @@ export interface VacatedOptions {
  */
 const closeAfterMs = 200;
 
-export function trackVacatedAddresses({ tables, onConntrackMissing, clock, logger }: VacatedOptions): VacatedAddresses {
+export function trackVacatedAddresses({ tables, clock, logger }: VacatedOptions): VacatedAddresses {
   /** The released addresses that the rules in the kernel may still attribute to their previous pods. */
   const outdated = new Set<Vacated>();
   let timer: Timer | undefined;
   let isClosing = false;
-  let forgetting = Promise.resolve();
 
   const closeOutdated = (): void => {
     timer = undefined;
@@ -63,13 +59,6 @@ export function trackVacatedAddresses({ tables, onConntrackMissing, clock, logge
       });
     }
   };
-  const forgetConnections = async (address: string): Promise<void> => {
-    // Both directions are matched, because a connection through a Service has the pod's address only as its reply
-    // source. The exit code is ignored, because `conntrack` also fails if it finds no entry.
-    for (const side of ['--orig-src', '--reply-src']) {
-      await runProgram(['conntrack', '--delete', side, address], { env: toolEnvironment() }).catch(onConntrackMissing);
-    }
-  };
 
   return {
     add(address, { wasOnNode }) {
@@ -79,8 +68,8 @@ export function trackVacatedAddresses({ tables, onConntrackMissing, clock, logge
     async during(rewrite) {
       const covered = [...outdated];
       const matters = await rewrite();
+      await deleteConnectionsOf(covered.filter(matters).map(({ address }) => address));
       for (const vacated of covered) outdated.delete(vacated);
-      for (const { address } of covered.filter(matters)) forgetting = forgetting.then(() => forgetConnections(address));
       if (isClosing || outdated.size === 0) timer?.cancel();
       if (isClosing) closeOutdated();
       else if (outdated.size === 0) timer = undefined;
