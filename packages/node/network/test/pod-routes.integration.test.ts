@@ -246,3 +246,17 @@ t.test(
     t.equal(countCalls(), calls + 2, 'the legacy iptables is asked at each check');
   },
 );
+
+t.test("a new node stays NotReady while the kernel rejects the filter rules of its pods' links", options, async (t) => {
+  createUplink(t);
+  silenceMonitor(t);
+  const refuseArp =
+    'rules=$(cat); case $rules in *"table arp"*) echo no arp >&2; exit 1;; esac; echo "$rules" | nft "$@"';
+  const accept = standIn(t, 'nft', refuseArp);
+  const { routes, tick, listNodes } = await startRoutes(t);
+  await listNodes();
+  t.strictSame([listNodeRoutes(), routes.problem()], [[neighborRoute], 'pod network not ready: no arp']);
+  accept();
+  await tick();
+  t.equal(routes.problem(), undefined);
+});

@@ -62,8 +62,8 @@ export interface MachineNetwork {
   /** Reconciles the whole network, including the routes to the given Nodes. */
   connect(nodes: readonly Node[]): Promise<void>;
   /**
-   * Returns true once the routes to the other nodes have been set up, even if another step of the same reconciliation
-   * failed.
+   * Returns true once the filter rules of the pods' links and the routes to the other nodes have been set up, even if
+   * another step of the same reconciliation failed.
    */
   isConnected(): boolean;
   /**
@@ -95,6 +95,7 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
    * Undefined before the first setup.
    */
   let managedNodes: readonly Node[] | undefined;
+  let areLinksGuarded = false;
 
   const logRepairs = (changes: readonly string[]): void => {
     if (changes.length === 0) return;
@@ -134,8 +135,10 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
     const uplink = findUplink(kernel, nodeAddress);
     const input = { ...options, uplink: uplink.ifname };
     await endAll([
-      () => tables.links(linkRules(input)),
-      () => tables.arp(arpRules(input)),
+      async () => {
+        await endAll([() => tables.links(linkRules(input)), () => tables.arp(arpRules(input))]);
+        areLinksGuarded = true;
+      },
       () => (isManaged ? firewall.guard(kernel, uplink) : undefined),
       () => (linkMaker === 'plugins' ? undefined : podLinks.reconcile(kernel)),
       () => setSysctls(wantedSysctls(kernel, { uplink, podLinks: podLinks.list(), hasIpv6 })),
@@ -147,7 +150,7 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
   return {
     guardLinks: () => runPass(undefined),
     connect: runPass,
-    isConnected: () => plan !== undefined && (managedNodes !== undefined || !isManaged),
+    isConnected: () => areLinksGuarded && plan !== undefined && (managedNodes !== undefined || !isManaged),
     checkSysctls: () => setSysctls(sysctls),
     async checkIptables() {
       if (managedNodes)
