@@ -1,7 +1,8 @@
 /** Loads the server, CA and credentials of a kubeconfig context, and generates single-context kubeconfigs. */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
+import { readTextFile } from '../disk/text-file.ts';
 import { OperatingError, errorMessageOf } from '../errors.ts';
 import { isRecord } from '../is-record.ts';
 import { type Timer, systemClock } from '../time/clock.ts';
@@ -122,7 +123,7 @@ async function readFrom<T>(path: string, read: (config: Section) => T): Promise<
   try {
     // Read synchronously, because the file is small and `followKubeconfig` polls it. An async read would need four
     // thread pool round trips, which costs far more.
-    const config = (await parseKubeconfig(readFileSync(path, 'utf8'))) ?? {};
+    const config = (await parseKubeconfig(readTextFile(path))) ?? {};
     if (!isRecord(config)) throw new Error('not a YAML or JSON object');
     return read(config);
   } catch (cause) {
@@ -170,10 +171,12 @@ export function followKubeconfig(
 
 /** Parses JSON or YAML. The YAML parser is loaded only if needed. */
 export async function parseKubeconfig(text: string): Promise<unknown> {
-  if (/^\s*\{\s*["}]/.test(text)) return JSON.parse(text) as unknown;
-  // Use the default export: `yaml` is a CommonJS library, so it has no named exports in the bundle.
-  const { default: yaml } = await import('yaml');
-  return yaml.parse(text, { merge: true, uniqueKeys: false }) as unknown;
+  try {
+    return JSON.parse(text) as unknown;
+  } catch {
+    const { coreScalars, parseYaml } = await import('../yaml/parse.ts');
+    return parseYaml(text, { scalars: coreScalars, allowsRepeatedKeys: true }).value;
+  }
 }
 
 interface Selection {
@@ -239,5 +242,5 @@ export function readInlineOrFile({ fields, directory }: KubeconfigEntry, field: 
   const data = text(fields, `${field}-data`);
   if (data !== undefined) return Buffer.from(data, 'base64').toString('utf8');
   const file = text(fields, field);
-  return file === undefined ? undefined : readFileSync(resolve(directory, file), 'utf8');
+  return file === undefined ? undefined : readTextFile(resolve(directory, file));
 }
