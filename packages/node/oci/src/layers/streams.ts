@@ -4,9 +4,8 @@
  */
 import { on } from 'node:events';
 import { closeSync, createReadStream, openSync, readSync } from 'node:fs';
-import type { Transform } from 'node:stream';
 import { Worker } from 'node:worker_threads';
-import * as zlib from 'node:zlib';
+import { createGunzip } from 'node:zlib';
 import { layerTypes } from '../format/manifest.ts';
 import type { ZstdJob } from './zstd-thread.ts';
 
@@ -17,10 +16,11 @@ import type { ZstdJob } from './zstd-thread.ts';
 export function readArchive(path: string): AsyncIterable<Buffer> {
   // This opens the file synchronously, so an unreadable file throws here, where the caller can catch the error.
   const type = detectLayerMediaType(path);
-  if (type === layerTypes.zstd && !createZstdDecompress) return readZstdInThread(path);
-  const decompressor = decompressorFor(type);
+  if (type === layerTypes.zstd) return readZstdInThread(path);
   const file = createReadStream(path, { highWaterMark: 1 << 18 });
-  if (!decompressor) return file;
+  if (type !== layerTypes.gzip) return file;
+  // oxlint-disable-next-line flotilla/bounded-decompression -- it is read with backpressure, within the free disk space
+  const decompressor = createGunzip({ chunkSize: 1 << 18 });
   file.once('error', (error) => decompressor.destroy(error));
   decompressor.once('close', () => file.destroy());
   return file.pipe(decompressor);
@@ -30,20 +30,8 @@ export function readArchive(path: string): AsyncIterable<Buffer> {
 export function detectLayerMediaType(path: string): string {
   const magic = firstBytes(path);
   if (magic.startsWith('1f8b')) return layerTypes.gzip;
-  return magic === '28b52ffd' ? layerTypes.zstd : layerTypes.plain;
-}
-
-/**
- * The zstd decompressor of Node.js, if available. It is five times as fast as the `fzstd` fallback, but exists only
- * since Node.js 22.15.
- */
-const { createZstdDecompress } = zlib as { readonly createZstdDecompress?: () => Transform };
-
-function decompressorFor(type: string): Transform | undefined {
-  // oxlint-disable-next-line flotilla/bounded-decompression -- it is read with backpressure, within the free disk space
-  if (type === layerTypes.gzip) return zlib.createGunzip({ chunkSize: 1 << 18 });
-  // oxlint-disable-next-line flotilla/bounded-decompression -- likewise, and its window is at most 128 MiB
-  return type === layerTypes.zstd ? createZstdDecompress?.() : undefined;
+  // A zstd file may start with a skippable frame.
+  return /^(?:28b52ffd|5.2a4d18)$/.test(magic) ? layerTypes.zstd : layerTypes.plain;
 }
 
 async function* readZstdInThread(path: string): AsyncGenerator<Buffer, void> {

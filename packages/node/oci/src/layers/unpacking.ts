@@ -315,6 +315,8 @@ export async function untar(
   await writing;
   const [{ canOverlay, serious }] = await ending;
   if (child.exitCode === 0 || (child.exitCode === 2 && serious === undefined)) return { canOverlay };
+  if (/unrecognized option|not supported$/.test(serious ?? ''))
+    return { canOverlay, failure: `${serious}; install GNU tar` };
   return { canOverlay, failure: serious ?? `tar exited with code ${child.exitCode}` };
 }
 

@@ -1,12 +1,11 @@
 /**
- * A worker thread that decompresses one zstd file with `fzstd`, for Node.js before 22.15. That library is synchronous
- * and has no limits: a few kilobytes can keep it busy for minutes and produce gigabytes. So it runs in a separate
- * thread, which pauses whenever the reader falls behind.
+ * A worker thread that decompresses one zstd file, with the reference decoder compiled to WebAssembly. Node's own decoder
+ * is missing in Node 20, and stops after the first frame in some later releases. The library is synchronous, and a few
+ * kilobytes can expand to gigabytes, so the thread pauses whenever the reader falls behind.
  */
-import { openSync, closeSync, readSync } from 'node:fs';
+import { closeSync, openSync, readSync } from 'node:fs';
 import { parentPort, workerData } from 'node:worker_threads';
-import { isRecord } from '@flotilla/base';
-import { Decompress } from 'fzstd';
+import { ZSTDDecoder } from 'zstddec/stream';
 
 export interface ZstdJob {
   readonly path: string;
@@ -17,35 +16,33 @@ export interface ZstdJob {
   readonly unread: Int32Array;
 }
 
-/** The maximum zstd window size. It is the limit of the zstd library, which newer versions of Node.js use. */
-const windowMaxBytes = 128 << 20;
 const maxUnreadBlocks = 16;
+const chunkBytes = 1 << 16;
 
 const { path, unread } = workerData as ZstdJob;
+/** The number of empty blocks since the decoder last asked for input. */
+let emptyBlocks = 0;
 
-// oxlint-disable-next-line flotilla/bounded-decompression -- the callback bounds both the output and the window
-const decompressor = new Decompress((block) => {
-  if (block.length > 0) post(block);
-  // `fzstd` has no option to limit the window size, so check its internal state here. It calls back after each block,
-  // before it writes to the frame's window.
-  const frame: unknown = Reflect.get(decompressor, 's');
-  if (isRecord(frame) && !(Number(frame['e']) <= windowMaxBytes)) {
-    throw new Error('Frame requires too much memory for decoding');
+function* readChunks(): Generator<Buffer, void> {
+  const [file, chunk] = [openSync(path, 'r'), Buffer.alloc(chunkBytes)];
+  for (let length = readSync(file, chunk); length > 0; length = readSync(file, chunk)) {
+    emptyBlocks = 0;
+    yield chunk.subarray(0, length);
   }
-});
+  closeSync(file);
+}
 
 function post(block: Uint8Array): void {
   while (Atomics.load(unread, 0) >= maxUnreadBlocks) Atomics.wait(unread, 0, maxUnreadBlocks);
   Atomics.add(unread, 0, 1);
-  parentPort?.postMessage(block);
+  parentPort?.postMessage(block, [block.buffer as ArrayBuffer]);
 }
 
-const file = openSync(path, 'r');
-for (let isLast = false; !isLast;) {
-  const chunk = Buffer.allocUnsafeSlow(1 << 18);
-  const length = readSync(file, chunk);
-  isLast = length === 0;
-  decompressor.push(chunk.subarray(0, length), isLast);
+const decoder = new ZSTDDecoder();
+await decoder.init();
+for (const block of decoder.decodeStreaming(readChunks())) {
+  if (block.length > 0) post(block);
+  // After an error, the library yields empty blocks for ever. Every other empty block consumes at least one byte.
+  else if (++emptyBlocks > chunkBytes) throw new Error('the zstd data is corrupt, or has a window of over 128 MiB');
 }
-closeSync(file);
 parentPort?.postMessage(undefined);
