@@ -23,6 +23,18 @@ export function addImageCommands(program: Command, { screen, env, signal, waits 
     .option('--pull', 'pull the base images even if they are present')
     .addOption(new Option('--network <mode>', 'network mode for RUN instructions').choices(['default', 'none']))
     .option('--platform <platform>', "target platform, such as linux/amd64; only this machine's platform is supported")
+    .option('-q, --quiet', "print only the image's ID")
+    .addOption(
+      new Option('--progress <type>', 'how to show the steps; auto and tty mean plain').choices([
+        'auto',
+        'plain',
+        'tty',
+        'quiet',
+        'none',
+      ]),
+    )
+    .option('--iidfile <file>', "write the image's ID to this file")
+    .option('--load', 'has no effect: every build ends in the image store')
     .action(async (directory: string, flags: BuildFlags) =>
       (await import('./image-build.ts')).runBuild(directory, flags, context),
     );

@@ -2,11 +2,12 @@
  * Implements `flotilla image build` and `flotilla image prune`. A build puts the image into the store that the nodes
  * use, and restarts the workloads that use its tags.
  */
-import { readFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 // oxlint-disable-next-line flotilla/bounded-read -- it reads the user's own input
-import { text } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import { adminKubeconfig } from '@flotilla/cluster';
 import { OperatingError, errorMessageOf, systemClock } from '@flotilla/base';
+import { decodeText } from '@flotilla/base/text-file';
 import { type BuildRequest, type BuiltImage, build, pruneBuildCache } from '@flotilla/oci/build';
 import { runningClusters } from '../cluster-choice/choose-cluster.ts';
 import { confirmLoss } from '../terminal/ask.ts';
@@ -14,11 +15,11 @@ import {
   type ImageContext,
   type ImageFlags,
   adoptShared,
-  authFor,
   formatMegabytes,
   publishImages,
   findServerContext,
   withImages,
+  withLogin,
   withRegistries,
 } from './image.ts';
 
@@ -29,12 +30,21 @@ export interface BuildFlags extends ImageFlags, Pick<BuildRequest, 'target' | 'p
   readonly label?: readonly string[];
   readonly secret?: readonly string[];
   readonly cache: boolean;
+  readonly quiet?: boolean;
+  readonly progress?: string;
+  readonly iidfile?: string;
 }
 
-export async function runBuild(directory: string, flags: BuildFlags, context: ImageContext): Promise<void> {
+export async function runBuild(directory: string, flags: BuildFlags, given: ImageContext): Promise<void> {
+  const isQuiet = flags.quiet === true || flags.progress === 'quiet';
+  const context = isQuiet || flags.progress === 'none' ? { ...given, report() {} } : given;
+  // As with Docker, a failed build leaves no ID of an earlier image behind.
+  if (flags.iidfile !== undefined) rmSync(flags.iidfile, { force: true });
   const request = await createBuildRequest(directory, flags, context.env);
   const { tags } = request;
   const image = await buildImage(flags, request, context);
+  if (flags.iidfile !== undefined) writeFileSync(flags.iidfile, image.id);
+  if (isQuiet) given.report(image.id);
   const server = findServerContext(flags, context);
   if (!server && tags.length > 0 && image.names.every((name) => name.endsWith(':latest')))
     context.report(
@@ -59,7 +69,9 @@ export async function createBuildRequest(
   return {
     ...flags,
     context: directory,
-    ...(file === '-' ? { dockerfileText: await text(process.stdin) } : { dockerfile: file }),
+    ...(file === '-'
+      ? { dockerfileText: decodeText(await buffer(process.stdin), 'the Dockerfile') }
+      : { dockerfile: file }),
     tags,
     args: parsePairs(buildArg, env),
     labels: parsePairs(
@@ -92,7 +104,7 @@ export function buildImage(flags: ImageFlags, request: BuildRequest, context: Im
       library,
       async provideImage(name, { pull }) {
         if (await adoptShared(server, library, name)) return;
-        if (pull || !library.find(name)) await library.pull(name, { auth: authFor(name), signal });
+        if (pull || !library.find(name)) await withLogin(name, (auth) => library.pull(name, { auth, signal }));
       },
       async openRunner() {
         const { openBuildSandbox } = await import('@flotilla/local-cluster/build-sandbox');

@@ -17,7 +17,8 @@ import {
   defaultImageDirectory,
   type ImageLibrary,
   openImageLibrary,
-  ownCredentials,
+  readDockerLogin,
+  withLoginProblem,
   parseImageName,
   readRegistrySettings,
   writeArchive,
@@ -176,18 +177,27 @@ export function saveImages(
 export function pushImage(flags: ImageFlags, image: string, context: ImageContext): Promise<string> {
   return withImages(withRegistries(flags, context), async (library) => {
     await adoptShared(findServerContext(flags, context), library, image);
-    return library.push(image, { auth: authFor(image), signal: context.signal, report: context.report });
+    return withLogin(image, (auth) => library.push(image, { auth, signal: context.signal, report: context.report }));
   });
 }
 
-/** Returns the credential that `docker login` saved for the image's registry, if there is one. */
-export function authFor(image: string) {
-  return credentialsFor(parseImageName(image), [ownCredentials()])[0];
+/** Calls a registry with the credential that `docker login` saved for the image, if there is one. */
+export async function withLogin<T>(
+  image: string,
+  call: (auth: ReturnType<typeof credentialsFor>[number] | undefined) => Promise<T>,
+): Promise<T> {
+  const name = parseImageName(image);
+  const login = await readDockerLogin(name.host);
+  try {
+    return await call(credentialsFor(name, [login.credentials])[0]);
+  } catch (error) {
+    throw withLoginProblem(error, login);
+  }
 }
 
 export function pullImage(flags: ImageFlags, name: string, context: ImageContext): Promise<string> {
   return withImages(withRegistries(flags, context), async ({ pull }) =>
-    shortId(await pull(name, { auth: authFor(name), signal: context.signal })),
+    shortId(await withLogin(name, (auth) => pull(name, { auth, signal: context.signal }))),
   );
 }
 

@@ -90,6 +90,20 @@ void t.test(
   },
 );
 
+void t.test(
+  "image build --quiet prints only the image's ID, and --iidfile holds no ID after a failed build",
+  async (t) => {
+    const printed = await output(image('build . -q --load --iidfile id'));
+    t.match(printed, /^sha256:\w{64}\n$/);
+    t.equal(readFileSync('id', 'utf8'), printed.trim());
+    t.equal(await output(image('build . --progress none')), '');
+    t.match(await output(image('build . --progress plain')), /^#1 /);
+    write('Dockerfile', 'FROM scratch\nCOPY absent /');
+    await failure(image('build . --iidfile id'));
+    t.throws(() => statSync('id'), { code: 'ENOENT' });
+  },
+);
+
 void t.test('image build interprets --build-arg, --label and --secret as Docker does', async (t) => {
   const request = (flags: object) =>
     createBuildRequest('dir', { stateDir: '', cache: true, ...flags }, { SET: 'variable', key: 'named' });

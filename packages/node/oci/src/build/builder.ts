@@ -84,7 +84,8 @@ export async function build(request: BuildRequest, options: BuildOptions): Promi
   const givenArgs = new Map(Object.entries(request.args ?? {}));
   for (const warning of dockerfile.warnings) report(`WARNING: ${warning}`);
   for (const name of undeclaredArgs(dockerfile, givenArgs)) report(`WARNING: the Dockerfile has no ARG ${name}`);
-  const beginStep = createProgress(report, clock);
+  const steps = createProgress(report, clock);
+  const { beginStep } = steps;
   const cache = openBuildCache(library.store);
   let runner: StepRunner | undefined;
   const sandbox = memoize(async () => {
@@ -126,6 +127,7 @@ export async function build(request: BuildRequest, options: BuildOptions): Promi
     if (Object.keys(labels).length > 0) stage.config = { ...stage.config, Labels: labels };
     return await commit(stage, { ...options, tags, cache, progress: beginStep('exporting to image') });
   } finally {
+    steps.close();
     await endAll([() => runner?.close(), () => cache.close()]);
   }
 }

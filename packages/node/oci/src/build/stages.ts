@@ -133,6 +133,7 @@ async function findOrMake(
   async function* untilAborted(): AsyncGenerator<Buffer> {
     for await (const chunk of step.make(progress.log)) {
       signal.throwIfAborted();
+      progress.count(chunk.length);
       yield chunk;
     }
   }

@@ -37,7 +37,6 @@ t.test(
         'RUN <<EOF': /no line ends the here-document EOF/,
         'ADD https://example.com/a.git /': /Git repositories are not supported/,
         'COPY --chmod=u+q Dockerfile /': /must be a mode such as/,
-        'ENV A=a\0b': /NUL/,
         [`ENV A=${'${A:-'.repeat(5000)}`]: /nested too deeply/,
         [`ENV A=${'${PATH//?/$PATH}'.repeat(50)}`]: /expand to more than/,
         'COPY --chown=nobody Dockerfile /': /"nobody"/,

@@ -227,7 +227,7 @@ FROM absent`;
 
 t.test("build progress shows times in seconds, and truncates a step's title to 200 characters", async (t) => {
   const [clock, lines] = [createManualClock(), [] as string[]];
-  const begin = createProgress((line) => lines.push(line), clock);
+  const { beginStep: begin } = createProgress((line) => lines.push(line), clock);
   await clock.advance(5000);
   const step = begin(`RUN \n ${'a'.repeat(196)}`);
   await clock.advance(1234);
@@ -428,4 +428,16 @@ t.test('pruneBuildCache empties the cache, and removes the layers that no image 
     [['listings', 'steps'], [], ['x.json-draft-1-1-a']],
   );
   t.strictSame([list('blobs/sha256').length < blobs, list('holds')], [true, []]);
+});
+
+t.test('a build step that prints nothing says every 5 s that it is running, until the build ends', async (t) => {
+  const [clock, lines] = [createManualClock(), [] as string[]];
+  const { beginStep, close } = createProgress((line) => lines.push(line), clock);
+  const step = beginStep('COPY . .');
+  await clock.advance(5000);
+  step.count(3_000_000);
+  await clock.advance(5000);
+  close();
+  t.match(lines, ['#1 COPY . .', /^#1 ... running for 5s$/, /^#1 ... running for 10s, [\d.]+ Mi?B written$/]);
+  t.equal(clock.pending, 0);
 });

@@ -97,7 +97,7 @@ function parseFrom(from: Instruction, earlier: readonly StageSource[]): Omit<Sta
 
 type Locate = (line: number) => string;
 
-const linesOf = (text: string): readonly string[] => text.replace(/^\uFEFF/, '').split(/\r?\n/);
+const linesOf = (text: string): readonly string[] => text.split(/\r?\n/);
 
 /**
  * Yields the instructions of a Dockerfile, joining continuation lines and collecting here-documents.

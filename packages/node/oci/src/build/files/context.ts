@@ -7,7 +7,6 @@ import {
   fstatSync,
   lstatSync,
   openSync,
-  readFileSync,
   readSync,
   readdirSync,
   readlinkSync,
@@ -15,6 +14,7 @@ import {
   statSync,
 } from 'node:fs';
 import { posix, resolve } from 'node:path';
+import { readTextFile } from '@flotilla/base/text-file';
 import { isBelow } from '@flotilla/linux';
 import { tarTypes } from '../../layers/tar.ts';
 import { failureAt } from '../dockerfile/parser.ts';
@@ -110,7 +110,7 @@ export function readBuildFile(path: string, context: string): string | undefined
       throw failureAt(path, 'a symlink leads out of the build context; name the file itself with --file');
     if (!statSync(path).isFile()) throw failureAt(path, 'it is not a regular file');
   }
-  return readFileSync(path, 'utf8').replace(/^\uFEFF/, '');
+  return readTextFile(path);
 }
 
 export function memoize<T>(compute: () => T): () => T {

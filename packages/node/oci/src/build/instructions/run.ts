@@ -3,7 +3,7 @@
  * changed into a layer.
  */
 import { type EndStep, endAll } from '@flotilla/base';
-import { newUserNamespaceArgs, removeTree } from '@flotilla/linux';
+import { unshareCommand, removeTree } from '@flotilla/linux';
 import { resolveUser } from '../../format/image-user.ts';
 import { readImageFile } from '../../layers/image-files.ts';
 import { withHeredocs } from '../dockerfile/parser.ts';
@@ -45,7 +45,7 @@ export async function planRun(scope: Scope): Promise<LayerStep> {
       [flags('mount'), mounts.map(({ input }) => input)],
       // The user namespace's ID mapping is part of the cache key, because a layer built with only one mapped ID has
       // different file owners.
-      process.platform === 'linux' && newUserNamespaceArgs(),
+      process.platform === 'linux' && unshareCommand(),
     ],
     async *make(log) {
       const scratch = build.cache.newScratch();
