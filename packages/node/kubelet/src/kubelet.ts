@@ -158,6 +158,8 @@ export interface KubeletOptions {
    * Default: shared images are not used.
    */
   readonly imageServers?: (() => Promise<ImageServers>) | undefined;
+  /** The socket of `--registry-proxy`. */
+  readonly registryProxy?: string | undefined;
   readonly formerLayers?: FormerLayers | undefined;
   readonly imageGc?: ImageGcLimits;
   /** Node-pressure eviction thresholds. Default: none. */
@@ -399,6 +401,7 @@ function managePods(
     seccompDefault: options.seccompDefault ?? kubeletDefaults.seccompDefault,
     allowedUnsafeSysctls,
     policiesLoadedFile: options.policiesLoadedFile,
+    registryProxy: options.registryProxy,
     sharedImages: options.imageServers && createSharedImages(client, options.imageServers),
     admission: createPodAdmission({ ...admitting, client, allowedUnsafeSysctls, pods: () => pods.list() }),
     csi,

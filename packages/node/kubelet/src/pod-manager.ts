@@ -78,6 +78,7 @@ export interface PodManagerOptions {
   readonly allowedUnsafeSysctls: readonly string[];
   readonly policiesLoadedFile: string | undefined;
   readonly sharedImages: SharedImages | undefined;
+  readonly registryProxy?: string | undefined;
   readonly admission: PodAdmission;
   readonly csi: NodeCsi;
   readonly devices: DeviceManager;
@@ -263,6 +264,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
       images,
       pullRecords,
       sharedImages: options.sharedImages,
+      registryProxy: options.registryProxy,
       client,
       targets,
       recordEvent,

@@ -1,7 +1,7 @@
 /** An HTTP CONNECT proxy on a Unix socket. The socket file's permissions are its only access control. */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { type IncomingHttpHeaders, createServer } from 'node:http';
+import { type IncomingHttpHeaders, type RequestListener, createServer } from 'node:http';
 import { basename, join, relative } from 'node:path';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -15,6 +15,8 @@ export interface ConnectProxyOptions {
    * Connects to the target of a CONNECT request. If it rejects, the error message becomes the body of the 502 response.
    */
   dial(target: DialTarget, headers: IncomingHttpHeaders): Promise<Socket>;
+  /** Answers requests other than CONNECT. Default: they are refused. */
+  readonly onRequest?: RequestListener;
   readonly logger: Logger;
 }
 
@@ -52,9 +54,10 @@ export async function startConnectProxy({ dial, logger, ...options }: ConnectPro
       logger.debug('a connection through a proxy broke', { reason: errorMessageOf(error) }),
     );
   };
-  const server = createServer((_, response) => {
-    response.writeHead(405, { allow: 'CONNECT' }).end('This is a proxy for CONNECT\n');
-  });
+  const server = createServer(
+    options.onRequest ??
+      ((_, response) => response.writeHead(405, { allow: 'CONNECT' }).end('This is a proxy for CONNECT\n')),
+  );
   limitConnections(server, { name: socketPath, isProxy: true, logger });
   server.on('connect', ({ url = '', headers }, client, head) => {
     track(client);

@@ -5,8 +5,10 @@ export { defaultImageDirectory, imageDirectoryFor, type ImageLibrary, openImageL
 export { parseImageConfig } from './format/image-config.ts';
 export { formatImageName, parseImageName } from './format/image-name.ts';
 export { createImages, type Images, type PreparedImage } from './images.ts';
+export { tryUnpacking } from './layers/trial.ts';
 export { whiteoutsName } from './layers/unpacking.ts';
-export { type Credentials, credentialsFor, ownCredentials, parseDockerConfig } from './registry/credentials.ts';
+export { type Credentials, credentialsFor, parseDockerConfig } from './registry/credentials.ts';
+export { readDockerLogin, serveDockerLogin, withLoginProblem } from './registry/docker-login.ts';
 export {
   allowRegistryRemedy,
   loopbackRemedy,

@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { type RequestListener, createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -40,9 +40,16 @@ t.test(
   'an image pull fails if a registry sends an endless manifest, an endless token or endless 1xx responses',
   async (t) => {
     const pull = openLibrary(t);
-    await t.rejects(pull(await serve(t, (_, response) => writeForever(response, ' '.repeat(64)))), {
-      message: /too large/,
-    });
+    await t.rejects(
+      pull(
+        await serve(t, ({ method }, response) =>
+          method === 'HEAD' ? response.end() : writeForever(response, ' '.repeat(64)),
+        ),
+      ),
+      {
+        message: /too large/,
+      },
+    );
     const tokens = await serve(t, ({ url, headers }, response) => {
       if (url?.startsWith('/token') === true) return writeForever(response, ' ');
       response.writeHead(401, { 'www-authenticate': `Bearer realm="http://${headers.host}/token"` }).end();
@@ -116,5 +123,17 @@ t.test('a zstd layer is decompressed no faster than it is read, and with a bound
   await bomb.return?.();
 
   const greedy = readArchive(writeZstdRuns(t, { blocks: 2, windowLog: 30 }));
-  await t.rejects(readBytes(greedy, 8 << 20), { message: /requires too much memory/ });
+  await t.rejects(readBytes(greedy, 8 << 20), { message: /window of over 128 MiB/ });
+});
+
+t.test('a zstd layer is read to the end of its last frame, and a damaged one is refused', async (t) => {
+  const path = writeZstdRuns(t, { blocks: 1, windowLog: 17 });
+  const [frame, skippable] = [readFileSync(path), Buffer.of(0x50, 0x2a, 0x4d, 0x18, 1, 0, 0, 0, 7)];
+  const read = (...parts: Buffer[]) => {
+    writeFileSync(path, Buffer.concat(parts));
+    return readBytes(readArchive(path), 1 << 20);
+  };
+  t.equal((await read(skippable, frame, ...Array<Buffer>(20_000).fill(skippable), frame, frame)).length, 3 << 17);
+  await t.rejects(read(frame, frame.subarray(0, -2)), { message: /Incomplete/ });
+  await t.rejects(read(frame, Buffer.from('no frame at all')), { message: /corrupt/ });
 });

@@ -52,7 +52,7 @@ t.test('readRegistrySettings reports all problems of a settings file in one erro
   t.teardown(() => rmSync(directory, { recursive: true }));
   const file = join(directory, 'registries.yaml');
   const settings = {
-    mirrors: { 'docker.io': { endpoint: ['mirror.example.com'], rewrite: {} } },
+    mirrors: { 'docker.io': { endpoint: ['ftp://mirror.example.com'], rewrite: { '(': 'x' } } },
     configs: { 'example.com': { auth: { user: 'x' }, tls: { ca_file: 'absent.crt' } } },
     other: 1,
   };

@@ -14,7 +14,7 @@ import {
 } from '@flotilla/base';
 import { type Component, type StateDirectory, requireProvided, replaceFile, stateDirectoryAt } from '@flotilla/cluster';
 import { startConnectProxy, startEgress } from '@flotilla/network';
-import { dialForPull } from '@flotilla/oci';
+import { dialForPull, serveDockerLogin } from '@flotilla/oci';
 import {
   type IngressRoutes,
   type NodeNetworksOptions,
@@ -86,7 +86,12 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
         logger,
       });
       endings.unshift(() => toKubelets.close());
-      const toRegistries = await startConnectProxy({ socketPath: state.registriesSocket, dial: dialForPull, logger });
+      const toRegistries = await startConnectProxy({
+        socketPath: state.registriesSocket,
+        dial: dialForPull,
+        onRequest: serveDockerLogin,
+        logger,
+      });
       endings.unshift(() => toRegistries.close());
       replaceFile(state.egress, egressSelectorConfiguration(toKubelets.socketPath));
       const dns = { address: gateway.address, names };

@@ -7,9 +7,10 @@ import {
   type Credentials,
   type SharedImage,
   credentialsFor,
-  ownCredentials,
   parseDockerConfig,
   parseImageName,
+  readDockerLogin,
+  withLoginProblem,
 } from '@flotilla/oci';
 import type { PullRecords } from './pull-records.ts';
 import type { SharedImages } from './shared-images.ts';
@@ -48,6 +49,8 @@ export interface ImagePullerOptions {
   readonly sharedImages: SharedImages | undefined;
   /** The API client, which is used to read the pod's `imagePullSecrets`. */
   readonly client: ApiClient;
+  /** The Unix socket through which the nodes of a local cluster reach registries and the user's Docker login. */
+  readonly registryProxy?: string | undefined;
   readonly targets: TargetChecks;
   readonly recordEvent: RecordPodEvent;
   readonly clock: Clock;
@@ -262,9 +265,11 @@ async function pullWith(options: ImagePullerOptions, service: ImageService, requ
     return { imageRef: (await service.pullImage({ image, shared }, { signal })).image_ref };
   }
   const secrets = await readPullSecrets(options, request.pod, signal);
-  const found = credentialsFor(parseImageName(image.image), [...secrets, ownCredentials()]);
+  const name = parseImageName(image.image);
+  const login = await readDockerLogin(name.host, options.registryProxy);
+  const found = credentialsFor(name, [...secrets, login.credentials]);
   const credentials: readonly (AuthConfig | undefined)[] = found.length > 0 ? found : [undefined];
-  const ofSecrets = credentialsFor(parseImageName(image.image), secrets);
+  const ofSecrets = credentialsFor(name, secrets);
   if (ofSecrets.length > 0) await options.pullRecords?.restrict(image.image);
   const check = await options.targets.forPulls(request.pod, signal);
   let failure: unknown;
@@ -280,5 +285,5 @@ async function pullWith(options: ImagePullerOptions, service: ImageService, requ
       if (signal.aborted || errorCodeOf(error) !== 'IMAGE_PULL_FAILED') break;
     }
   }
-  throw failure;
+  throw withLoginProblem(failure, login);
 }

@@ -3,7 +3,7 @@
  * challenge of a rejected request determines which one is used.
  */
 import { Buffer } from 'node:buffer';
-import { OperatingError, isRecord } from '@flotilla/base';
+import { isRecord, stringOrEmpty } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
 
 export interface Challenge {
@@ -15,8 +15,8 @@ export interface Challenge {
 /** Parses a `WWW-Authenticate` header, such as `Bearer realm="https://auth.example.com/token",service="registry"`. */
 export function parseChallenges(header: string): readonly Challenge[] {
   const challenges: { scheme: string; parameters: Map<string, string> }[] = [];
-  for (const [, scheme, name, quoted, plain] of header.matchAll(
-    /\b(\w+)\s+(?=\w+\s*=)|\b(\w+)\s*=\s*(?:"([^"]*)"|([^\s,]+))/g,
+  for (const [, name, quoted, plain, scheme] of header.matchAll(
+    /\b(\w+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s,]*))|\b(\w+)/g,
   )) {
     if (scheme !== undefined) challenges.push({ scheme: scheme.toLowerCase(), parameters: new Map() });
     else if (name !== undefined) challenges.at(-1)?.parameters.set(name.toLowerCase(), quoted ?? plain ?? '');
@@ -35,40 +35,46 @@ export interface TokenRequest {
   readonly body?: string;
 }
 
-/** Builds the token request for a bearer challenge. Returns undefined if the challenge has no valid `realm` URL. */
+/**
+ * Builds the token request for a bearer challenge. Returns undefined if the challenge has no valid `realm` URL.
+ * @param scope is asked for in addition to the challenge's scopes, such as `repository:team/app:pull`
+ */
 export function tokenRequest(
   { parameters }: Challenge,
-  { repository, auth }: { readonly repository: string; readonly auth: AuthConfig | undefined },
+  { scope, auth }: { readonly scope: string; readonly auth: AuthConfig | undefined },
 ): TokenRequest | undefined {
   const realm = parameters.get('realm');
   if (realm === undefined || !URL.canParse(realm)) return undefined;
   const service = parameters.get('service') ?? '';
-  const scope = parameters.get('scope') ?? `repository:${repository}:pull`;
+  const scopes = [...new Set([...(parameters.get('scope')?.split(' ') ?? []), scope])];
   if (auth?.identity_token !== undefined) {
     const form = {
       grant_type: 'refresh_token',
       refresh_token: auth.identity_token,
       client_id: 'flotilla',
       service,
-      scope,
+      scope: scopes.join(' '),
     };
     const headers = { 'content-type': 'application/x-www-form-urlencoded' };
     return { url: realm, method: 'POST', headers, body: new URLSearchParams(form).toString() };
   }
   const url = new URL(realm);
   if (service !== '') url.searchParams.set('service', service);
-  for (const one of scope.split(' ')) url.searchParams.append('scope', one);
+  for (const one of scopes) url.searchParams.append('scope', one);
   const headers = auth ? { authorization: basicAuthorization(auth) } : {};
   return { url: url.href, method: 'GET', headers };
 }
 
-/**
- * Returns the token from a token server's JSON response.
- * @throws OperatingError `IMAGE_PULL_FAILED` if the response has no token
- */
-export function readBearerToken(answer: unknown): string {
-  const { token, access_token: accessToken } = isRecord(answer) ? answer : {};
-  const found = token ?? accessToken;
-  if (typeof found === 'string' && found !== '') return found;
-  throw new OperatingError('IMAGE_PULL_FAILED', 'the token server of the registry returned no token');
+/** The lifetime of a token whose server states none, as the distribution specification says. */
+const defaultLifetimeSeconds = 60;
+
+/** Reads a token server's response. Returns undefined if it has no token. */
+export function readBearerToken(answer: unknown): { readonly token: string; readonly lifetimeMs: number } | undefined {
+  const { token, access_token: accessToken, expires_in: seconds } = isRecord(answer) ? answer : {};
+  const found = [accessToken, token].map(stringOrEmpty).find((one) => one !== '');
+  if (found === undefined) return undefined;
+  return {
+    token: found,
+    lifetimeMs: 1000 * (typeof seconds === 'number' && seconds > 0 ? seconds : defaultLifetimeSeconds),
+  };
 }

@@ -4,20 +4,12 @@
  * digests.
  */
 import type { Readable } from 'node:stream';
-import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
-import type { ImageName } from '../format/image-name.ts';
-import { type Descriptor, indexTypes, manifestTypes } from '../format/manifest.ts';
-import {
-  type Ask,
-  type Exchange,
-  type Exchanger,
-  type RegistryRequest,
-  createExchanger,
-  firstHeader,
-  readAll,
-} from './exchange.ts';
+import { type Clock, OperatingError, createBoundedMap, errorCodeOf, errorMessageOf } from '@flotilla/base';
+import { type Descriptor, indexTypes, manifestTypes, sha256Digest } from '../format/manifest.ts';
+import { type Ask, type Exchange, type Exchanger, type RegistryRequest, createExchanger } from './exchange.ts';
+import { type Response, describeStatus, firstHeader, readAll, readDetail, retryAfterMs } from './responses.ts';
 import { type Endpoint, type RegistrySettings, allowRegistryRemedy, loopbackRemedy } from './settings.ts';
-import { type Response, type TransportOptions, createTransport } from './transport.ts';
+import { type TransportOptions, createTransport } from './transport.ts';
 
 export interface BlobBody {
   readonly stream: Readable;
@@ -30,7 +22,13 @@ export interface BlobBody {
  * both throw `REGISTRY_UNAVAILABLE` if the registry cannot be reached.
  */
 export interface RegistryClient {
-  manifest(request: RegistryRequest, reference: string): Promise<Uint8Array>;
+  /**
+   * Returns the digest of a tag or digest that the credential may pull. It asks with HEAD, which registries do not count
+   * against their rate limits.
+   */
+  resolve(request: RegistryRequest, reference: string): Promise<string>;
+  /** Small manifests are cached by registry and digest, so only `resolve` shows that the caller may have them. */
+  manifest(request: RegistryRequest, digest: string): Promise<Uint8Array>;
   /**
    * Opens a blob for reading, starting at `offset`. A foreign layer that the registry does not have is fetched from its
    * `urls`.
@@ -55,21 +53,47 @@ export interface RegistryClientOptions extends Omit<TransportOptions, 'tlsOf'> {
   readonly settings: RegistrySettings;
 }
 
+const accept = [...indexTypes, ...manifestTypes, '*/*'].join(', ');
+const cachedManifests = { count: 256, maxBytes: 64 << 10 };
+/** The longest `Retry-After` that is honored. Docker Hub counts pulls over six hours. */
+const pauseMaxMs = 6 * 3_600_000;
+
 export function createRegistryClient({ settings, ...options }: RegistryClientOptions): RegistryClient {
   const transport = createTransport({ ...options, tlsOf: settings.tlsOf });
-  const exchanger = createExchanger(transport, settings);
+  const exchanger = createExchanger(transport, settings, options.clock);
+  const ask = createReader(exchanger, options.clock);
+  const manifests = createBoundedMap<string, Uint8Array>(cachedManifests.count);
+  const keepManifest = async ({ name }: RegistryRequest, { body }: Response) => {
+    const bytes = await readAll(body);
+    const digest = sha256Digest(bytes);
+    if (bytes.length <= cachedManifests.maxBytes) manifests.set(`${name.host} ${digest}`, bytes);
+    return { bytes, digest };
+  };
   return {
-    async manifest(request, reference) {
-      const headers = { accept: [...indexTypes, ...manifestTypes].join(', ') };
-      return readAll((await ask(exchanger, { path: `manifests/${reference}`, headers }, request)).body);
+    async resolve(request, reference) {
+      const what = { method: 'HEAD', path: `manifests/${reference}`, headers: { accept } } as const;
+      const given = reference.startsWith('sha256:') ? reference : undefined;
+      const digestIn = ({ headers }: Response): string | undefined =>
+        given ?? /^sha256:[\da-f]{64}$/.exec(firstHeader(headers['docker-content-digest']) ?? '')?.[0];
+      const { response, method } = await ask(what, request, (head) => digestIn(head) !== undefined);
+      const { digest } = await keepManifest(request, response);
+      return (method === 'HEAD' ? digestIn(response) : given) ?? digest;
+    },
+    async manifest(request, digest) {
+      const what = { path: `manifests/${digest}`, headers: { accept } };
+      const cached = manifests.get(`${request.name.host} ${digest}`);
+      return cached ?? (await keepManifest(request, (await ask(what, request)).response)).bytes;
     },
     async blob(request, { digest, urls = [] }, offset) {
       const headers = offset === 0 ? {} : { range: `bytes=${offset}-` };
       const what = { path: `blobs/${digest}`, headers };
-      const { statusCode, body } = await ask(exchanger, what, request).catch((error: unknown) => {
-        if (urls.length === 0 || request.signal.aborted) throw error;
-        return askForeign(exchanger, urls, what, request);
-      });
+      const { statusCode, body } = await ask(what, request).then(
+        ({ response }) => response,
+        (error: unknown) => {
+          if (urls.length === 0 || request.signal.aborted) throw error;
+          return askForeign(exchanger, urls, what, request);
+        },
+      );
       return { stream: body, offset: statusCode === 206 ? offset : 0 };
     },
     async putBlob(request, { digest, size }, open) {
@@ -86,12 +110,17 @@ export function createRegistryClient({ settings, ...options }: RegistryClientOpt
       const location = new URL(started.location, `${exchange.endpoint.base}/${request.name.repository}/${path}`);
       location.searchParams.set('digest', digest);
       const headers = { 'content-type': 'application/octet-stream', 'content-length': String(size) };
-      await write(exchanger, { method: 'PUT', path, location, headers, body: open }, exchange, [201]);
+      await write(exchanger, { method: 'PUT', path, location, headers, body: open }, exchange, [201, 202, 204]);
       return true;
     },
     async putManifest(request, tag, { mediaType, bytes }) {
       const headers = { 'content-type': mediaType };
-      await write(exchanger, { method: 'PUT', path: `manifests/${tag}`, headers, body: bytes }, request, [201]);
+      await write(
+        exchanger,
+        { method: 'PUT', path: `manifests/${tag}`, headers, body: bytes },
+        request,
+        [200, 201, 202, 204],
+      );
     },
     async *download(url, signal) {
       try {
@@ -111,26 +140,62 @@ export function createRegistryClient({ settings, ...options }: RegistryClientOpt
 }
 
 /**
- * Requests a manifest or blob from each mirror and then from the registry itself, and returns the first response that
- * has the content.
+ * Returns a function that requests a manifest or blob from each mirror and then from the registry itself, and returns the
+ * first response that has the content. A HEAD is repeated as a GET if `suffices` rejects its response, or if only the body
+ * of a refusal can tell the cause.
  */
-async function ask({ settings, askOne }: Exchanger, what: Ask, request: RegistryRequest): Promise<Response> {
-  const { host, repository } = request.name;
-  const failures: OperatingError[] = [];
-  for (const endpoint of settings.endpointsOf(host)) {
-    if (endpoint.isPlain && !speaksNoTls(failures.at(-1)?.cause)) continue;
-    try {
-      const response = await askOne(what, { ...request, endpoint });
-      if (hasContent(response)) return response;
-      failures.push(await rejectionOf(response, `${host}/${repository}`));
-    } catch (error) {
-      if (request.signal.aborted || errorCodeOf(error) === 'IMAGE_PULL_FAILED') throw error;
-      failures.push(unreachable(endpoint, error));
+function createReader({ settings, askOne, credentialOf }: Exchanger, clock: Clock) {
+  /** The refusals that came with a `Retry-After`. Until it has passed, the same kind of request is not sent again. */
+  const pauses = createBoundedMap<string, { readonly untilMs: number; readonly reason: string }>(256);
+
+  const askEndpoint = async (what: Ask, exchange: Exchange, suffices?: (head: Response) => boolean) => {
+    const { name, endpoint } = exchange;
+    const [credential, { method = 'GET' }] = [credentialOf(exchange), what];
+    const key = JSON.stringify([endpoint.base, name.repository, credential, method, what.path.split('/')[0]]);
+    const refuse = (reason: string, waitMs: number): OperatingError => {
+      const wait = waitMs > 0 ? `; the registry asks to wait ${Math.ceil(waitMs / 1000)} s` : '';
+      return new OperatingError('IMAGE_PULL_FAILED', `${name.host}/${name.repository}: ${reason}${wait}`);
+    };
+    const pause = pauses.get(key);
+    if (pause && pause.untilMs > clock.monotonicMs()) throw refuse(pause.reason, pause.untilMs - clock.monotonicMs());
+    const response = await askOne(what, exchange);
+    const { statusCode } = response;
+    const isServed = hasContent(response);
+    if (isServed && (method === 'GET' || suffices?.(response))) return { response, method };
+    const reason =
+      describeStatus(statusCode, { hasCredential: credential !== undefined }) + (await readDetail(response));
+    const isUnclear =
+      statusCode === 501 || (statusCode >= 400 && statusCode < 500 && ![401, 404, 429].includes(statusCode));
+    if (method === 'HEAD' && (isServed || isUnclear)) return undefined;
+    const waitMs = Math.min(retryAfterMs(response, clock.wallMs()) ?? 0, pauseMaxMs);
+    if (waitMs > 0) pauses.set(key, { untilMs: clock.monotonicMs() + waitMs, reason });
+    throw refuse(reason, waitMs);
+  };
+
+  return async (what: Ask, request: RegistryRequest, suffices?: (head: Response) => boolean) => {
+    const failures: OperatingError[] = [];
+    for (const endpoint of settings.endpointsOf(request.name.host)) {
+      if (endpoint.isPlain && !speaksNoTls(failures.at(-1)?.cause)) continue;
+      try {
+        const exchange = { ...request, endpoint };
+        const answer =
+          (await askEndpoint(what, exchange, suffices)) ?? (await askEndpoint({ ...what, method: 'GET' }, exchange));
+        if (answer) return answer;
+      } catch (error) {
+        if (request.signal.aborted) throw error;
+        failures.push(
+          errorCodeOf(error) === 'IMAGE_PULL_FAILED' ? (error as OperatingError) : unreachable(endpoint, error),
+        );
+      }
     }
-  }
-  // Prefer an endpoint's rejection as the error, because it is more informative than the failure to reach another
-  // endpoint.
-  throw failures.findLast(({ code }) => code !== 'REGISTRY_UNAVAILABLE') ?? failures.at(-1) ?? noEndpoint(host);
+    // Prefer an endpoint's rejection as the error, because it is more informative than the failure to reach another
+    // endpoint.
+    throw (
+      failures.findLast(({ code }) => code !== 'REGISTRY_UNAVAILABLE') ??
+      failures.at(-1) ??
+      noEndpoint(request.name.host)
+    );
+  };
 }
 
 /**
@@ -149,9 +214,9 @@ async function write(
   for (const endpoint of endpoints.filter(({ mirrorOf }) => mirrorOf === undefined)) {
     if (endpoint.isPlain && failure && !speaksNoTls(failure.cause)) continue;
     try {
-      const exchange = { ...request, endpoint };
+      const exchange = { ...request, endpoint, isPush: true } as const;
       const response = await askOne(what, exchange);
-      if (!expected.includes(response.statusCode)) throw await refusalOf(response, request.name);
+      if (!expected.includes(response.statusCode)) throw await refusalOf(response, request);
       await response.body.dump();
       return { statusCode: response.statusCode, location: firstHeader(response.headers['location']) ?? '', exchange };
     } catch (error) {
@@ -192,24 +257,14 @@ function hasContent({ statusCode }: Response): boolean {
   return statusCode === 200 || statusCode === 206;
 }
 
-async function rejectionOf({ statusCode, body }: Response, image: string): Promise<OperatingError> {
-  await body.dump();
-  const reasons: Readonly<Record<number, string>> = {
-    401: 'pull access denied, repository does not exist or may require authorization: add an image pull secret for it',
-    403: 'pull access denied: the credential lacks permission',
-    404: 'not found',
-    429: 'too many requests: the rate limit of the registry was reached; log in, or try again later',
-  };
-  const reason = reasons[statusCode] ?? `the registry responded with status ${statusCode}`;
-  return new OperatingError('IMAGE_PULL_FAILED', `${image}: ${reason}`);
-}
-
-async function refusalOf({ statusCode, body }: Response, { host, repository }: ImageName): Promise<OperatingError> {
-  const detail = /"message"\s*:\s*"([^"]*)"/.exec((await readAll(body)).toString())?.[1];
-  const reason = [401, 403].includes(statusCode)
+async function refusalOf(response: Response, { name }: RegistryRequest): Promise<OperatingError> {
+  const reason = [401, 403].includes(response.statusCode)
     ? 'push access denied: log in with `docker login`, or give a credential with --registries'
-    : `the registry responded with status ${statusCode}${detail === undefined ? '' : `: ${detail}`}`;
-  return new OperatingError('IMAGE_PUSH_FAILED', `${host}/${repository}: ${reason}`);
+    : `the registry responded with status ${response.statusCode}`;
+  return new OperatingError(
+    'IMAGE_PUSH_FAILED',
+    `${name.host}/${name.repository}: ${reason}${await readDetail(response)}`,
+  );
 }
 
 function unreachable({ base }: Endpoint, cause: unknown): OperatingError {

@@ -2,11 +2,10 @@
  * Parses and matches registry credentials from `docker login` and from image pull secrets. Credentials are keyed by
  * registry or repository prefix, and those that match an image are tried in turn, longest key first.
  */
-import { existsSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { isRecord, homeDirectory } from '@flotilla/base';
+import { isRecord } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
-import { dockerHub, type ImageName } from '../format/image-name.ts';
+import type { ImageName } from '../format/image-name.ts';
+import { canonicalHost } from './settings.ts';
 
 /** Maps a registry or repository prefix, such as `registry.example.com/team`, to its credential. */
 export type Credentials = ReadonlyMap<string, AuthConfig>;
@@ -30,12 +29,6 @@ export function parseDockerConfig(text: string): Credentials | undefined {
       return auth ? [[patternOf(registry), auth] as const] : [];
     }),
   );
-}
-
-/** Returns the credentials that `docker login` has stored for the user who runs this process. */
-export function ownCredentials(): Credentials {
-  const path = join(process.env['DOCKER_CONFIG'] || join(homeDirectory(), '.docker'), 'config.json');
-  return (existsSync(path) ? parseDockerConfig(readFileSync(path, 'utf8')) : undefined) ?? new Map();
 }
 
 export function credentialsFor(
@@ -69,9 +62,8 @@ function matches(image: string, pattern: string): boolean {
  * Normalizes a key of Docker's `auths` to a registry or repository prefix. A key may be a URL; Docker Hub's is
  * `https://index.docker.io/v1/`.
  */
-function patternOf(registry: string): string {
-  const name = registry.replace(/^https?:\/\//, '').replace(/\/(?:v[12]\/?)?$/, '');
-  return /^(?:index|registry-1)\.docker\.io$/.test(name) ? dockerHub : name;
+export function patternOf(registry: string): string {
+  return canonicalHost(registry.replace(/^https?:\/\//, '').replace(/\/(?:v[12]\/?)?$/, ''));
 }
 
 function authOf(entry: Readonly<Record<string, unknown>>): AuthConfig | undefined {

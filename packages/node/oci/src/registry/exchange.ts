@@ -2,13 +2,13 @@
  * Performs an *exchange*: one request to one endpoint of a registry, including its redirects and authentication. This
  * code decides which hosts the request may reach, and which of them receive credentials.
  */
-import { OperatingError, type TargetCheck, createBoundedMap, readBytes } from '@flotilla/base';
+import { type Clock, OperatingError, type TargetCheck, createBoundedMap } from '@flotilla/base';
 import type { AuthConfig } from '@flotilla/cri';
 import type { ImageName } from '../format/image-name.ts';
-import { documentMaxBytes } from '../format/manifest.ts';
-import { basicAuthorization, parseChallenges, readBearerToken, tokenRequest } from './access.ts';
+import { type Challenge, basicAuthorization, parseChallenges, readBearerToken, tokenRequest } from './access.ts';
+import { type Response, describeStatus, firstHeader, readDetail, readJsonBody } from './responses.ts';
 import { type Endpoint, type RegistrySettings, isLocalhost } from './settings.ts';
-import type { Request, Response, Transport } from './transport.ts';
+import type { Request, Transport } from './transport.ts';
 
 export interface RegistryRequest {
   readonly name: ImageName;
@@ -21,6 +21,7 @@ export interface RegistryRequest {
 /** A registry request that is directed at one endpoint. Redirects and token requests may lead it to other hosts. */
 export interface Exchange extends RegistryRequest {
   readonly endpoint: Endpoint;
+  readonly isPush?: true;
 }
 
 /** The fields of an exchange that determine which hosts its requests may reach. */
@@ -40,113 +41,166 @@ export interface Exchanger {
   readonly settings: RegistrySettings;
   /** Sends a request and follows its redirects, without responding to an authentication challenge. */
   follow(url: string, message: Message, route: Route): Promise<Response>;
-  /**
-   * Requests a path within the image repository, and follows redirects. After a 401 challenge, it authenticates and
-   * retries once.
-   */
+  /** Requests a path within the image repository. It follows redirects, and answers each host's challenge. */
   askOne(what: Ask, exchange: Exchange): Promise<Response>;
+  /** Returns the credential that the endpoint gets. The registry's credential is never sent to its mirrors. */
+  credentialOf(exchange: Exchange): AuthConfig | undefined;
 }
 
-/** Maximum number of redirects. Registries often serve layers from another server. */
-const maxRedirects = 5;
-const maxAuthorizations = 256;
-/** The maximum size of a token server's response. The token is sent in a header, and no server accepts a larger one. */
-const tokenResponseMaxBytes = 256 * 1024;
+/** How a host has asked us to authenticate, and our answer. */
+interface Session {
+  readonly challenges: readonly Challenge[];
+  readonly authorization: string;
+  readonly isExpired: () => boolean;
+}
 
-export function createExchanger(transport: Transport, settings: RegistrySettings): Exchanger {
-  /** Caches the `Authorization` header for each combination of endpoint, repository and credential. */
-  const authorizations = createBoundedMap<string, string>(maxAuthorizations);
+const maxRedirects = 10;
+const maxSessions = 256;
+/** A token is replaced this long before it expires, or after half of its lifetime if that is later. */
+const expiryMarginMs = 10_000;
+
+export function createExchanger(transport: Transport, settings: RegistrySettings, clock: Clock): Exchanger {
+  const sessions = createBoundedMap<string, Session>(maxSessions);
 
   /**
    * Sends one HTTP request with the address restrictions that apply to it. A registry on localhost may direct its
    * clients to other servers on localhost; any other registry may not.
    */
-  const send = (request: Omit<Request, 'allowsLoopback' | 'signal'>, { endpoint, check, signal }: Route) => {
+  const send = (url: URL, message: Message, { endpoint, check, signal }: Route): Promise<Response> => {
     const { host } = new URL(endpoint.base);
     const isLocal = isLocalhost(host) && settings.allowsLoopback(host);
-    const allowsLoopback = isLocal || (request.url.host === host && settings.allowsLoopback(host));
+    const allowsLoopback = isLocal || (url.host === host && settings.allowsLoopback(host));
     // Skip the address check if both the registry and the target host are allowed, because an allowed registry may
     // store its layers on another allowed host in the cluster.
-    const isAllowed = allowsLoopback || (settings.allowsLoopback(host) && settings.allowsLoopback(request.url.host));
-    return transport.send({ ...request, allowsLoopback, check: isAllowed ? undefined : check, signal });
+    const isAllowed = allowsLoopback || (settings.allowsLoopback(host) && settings.allowsLoopback(url.host));
+    return transport.send({
+      method: 'GET',
+      ...message,
+      url,
+      allowsLoopback,
+      check: isAllowed ? undefined : check,
+      signal,
+    });
   };
 
-  /**
-   * Sends a request and follows its redirects. Credentials are sent only to the registry, not to another origin that it
-   * redirects to. That origin's authentication challenge is dropped too, because it could name its own token server and
-   * so obtain the credentials (CVE-2020-15157).
-   */
-  const follow = async (url: string, message: Message, exchange: Route): Promise<Response> => {
-    let [at, sent] = [new URL(url), message.headers];
-    for (let step = 0; step <= maxRedirects; step += 1) {
-      const response = await send({ method: 'GET', ...message, url: at, headers: sent }, exchange);
-      const location = firstHeader(response.headers['location']);
-      if (at.origin !== new URL(url).origin) delete response.headers['www-authenticate'];
-      if (![301, 302, 303, 307, 308].includes(response.statusCode) || location === undefined) return response;
-      await response.body.dump();
-      const next = new URL(location, at);
-      if (next.origin !== at.origin) {
-        const { authorization: _, ...others } = sent;
-        sent = others;
-      }
-      at = next;
-    }
-    throw new OperatingError('IMAGE_PULL_FAILED', `too many redirects from ${url}`);
+  const follow: Exchanger['follow'] = (url, message, route) =>
+    followRedirects(new URL(url), (at) => send(at, message, route));
+
+  const credentialOf: Exchanger['credentialOf'] = ({ name, auth, endpoint, check }) => {
+    const options = { isForTenant: check !== undefined };
+    return endpoint.mirrorOf === undefined
+      ? (auth ?? settings.credentialsOf(name.host, options))
+      : settings.credentialsOf(new URL(endpoint.base).host, options);
   };
 
-  /**
-   * Returns the `Authorization` header that satisfies the response's challenge, fetching a token if necessary. Returns
-   * undefined if the challenge cannot be met.
-   */
-  const authorizationFor = async (response: Response, exchange: Exchange): Promise<string | undefined> => {
-    const { name, auth } = exchange;
-    const challenges = parseChallenges(firstHeader(response.headers['www-authenticate']) ?? '');
-    if (auth?.registry_token !== undefined) return `Bearer ${auth.registry_token}`;
+  /** Answers a host's challenges, fetching a token if necessary. Returns undefined if none can be met. */
+  const openSession = async (challenges: readonly Challenge[], exchange: Exchange): Promise<Session | undefined> => {
+    const { auth } = exchange;
+    const lasting = (authorization: string): Session => ({ challenges, authorization, isExpired: () => false });
+    if (auth?.registry_token !== undefined) return lasting(`Bearer ${auth.registry_token}`);
     const bearer = challenges.find(({ scheme }) => scheme === 'bearer');
-    const wanted = bearer && tokenRequest(bearer, { repository: name.repository, auth });
+    const wanted = bearer && tokenRequest(bearer, { scope: scopeOf(exchange), auth });
     if (!wanted)
-      return auth && challenges.some(({ scheme }) => scheme === 'basic') ? basicAuthorization(auth) : undefined;
-    const answer = await send({ ...wanted, url: new URL(wanted.url) }, exchange);
-    if (answer.statusCode === 200)
-      return `Bearer ${readBearerToken(JSON.parse((await readAll(answer.body, tokenResponseMaxBytes)).toString()))}`;
-    await answer.body.dump();
-    return undefined;
+      return auth && challenges.some(({ scheme }) => scheme === 'basic')
+        ? lasting(basicAuthorization(auth))
+        : undefined;
+    const [url, monotonicMs, wallMs] = [new URL(wanted.url), clock.monotonicMs(), clock.wallMs()];
+    const response = await followRedirects(url, (at) =>
+      send(at, sharesCredentials(url, at) ? wanted : { headers: {} }, exchange),
+    );
+    const { token, lifetimeMs } = await readToken(response, url, exchange);
+    const usableMs = Math.max(lifetimeMs - expiryMarginMs, lifetimeMs / 2);
+    // The monotonic clock stands still while a laptop sleeps, and the wall clock can be set back.
+    const isExpired = (): boolean => Math.max(clock.monotonicMs() - monotonicMs, clock.wallMs() - wallMs) >= usableMs;
+    return { challenges, authorization: `Bearer ${token}`, isExpired };
   };
 
-  const askOne = async ({ path, location, ...message }: Ask, exchange: Exchange): Promise<Response> => {
-    const { name, auth, endpoint } = exchange;
-    const { base, mirrorOf } = endpoint;
-    const stands = mirrorOf === undefined ? '' : `?ns=${encodeURIComponent(mirrorOf)}`;
-    const url = location?.href ?? `${base}/${name.repository}/${path}${stands}`;
-    if (new URL(url).origin !== new URL(base).origin) return follow(url, message, exchange);
-    const sendWith = (authorization: string | undefined): Promise<Response> =>
-      follow(url, { ...message, headers: { ...message.headers, ...(authorization && { authorization }) } }, exchange);
-    // The registry's credential is never sent to its mirrors.
-    const own =
-      mirrorOf === undefined ? (auth ?? settings.credentialsOf(name.host)) : settings.credentialsOf(new URL(base).host);
-    const key = JSON.stringify([base, name.repository, own]);
-    const first = await sendWith(authorizations.get(key));
-    if (first.statusCode !== 401) return first;
-    authorizations.delete(key);
-    const authorization = await authorizationFor(first, { ...exchange, auth: own });
-    if (authorization === undefined) return first;
+  /** Sends a request to one host, with the credential `exchange.auth` if that host asks for one. */
+  const sendAuthorized = async (url: URL, message: Message, exchange: Exchange): Promise<Response> => {
+    const key = JSON.stringify([url.origin, scopeOf(exchange), exchange.auth]);
+    const sendIn = (session: Session | undefined): Promise<Response> => {
+      if (session) sessions.set(key, session);
+      const headers = { ...message.headers, ...(session && { authorization: session.authorization }) };
+      return send(url, { ...message, headers }, exchange);
+    };
+    const known = sessions.get(key);
+    const isRenewed = known?.isExpired() === true;
+    if (isRenewed) sessions.delete(key);
+    const first = await sendIn(isRenewed ? await openSession(known.challenges, exchange) : known);
+    const challenges = parseChallenges([first.headers['www-authenticate'] ?? []].flat().join(', '));
+    // ECR Public refuses a token that it no longer accepts with 400, and without a challenge.
+    const isStale =
+      known && !isRenewed && known.authorization.startsWith('Bearer') && [400, 403].includes(first.statusCode);
+    if (first.statusCode !== 401 && !isStale) return first;
+    sessions.delete(key);
+    const session = await openSession(challenges.length > 0 ? challenges : (known?.challenges ?? []), exchange).catch(
+      async (error: unknown) => {
+        await first.body.dump();
+        throw error;
+      },
+    );
+    if (!session) return first;
     await first.body.dump();
-    authorizations.set(key, authorization);
-    return sendWith(authorization);
+    return sendIn(session);
   };
 
-  return { settings, follow, askOne };
+  const askOne: Exchanger['askOne'] = ({ path, location, ...message }, exchange) => {
+    const { base, mirrorOf } = exchange.endpoint;
+    const query = mirrorOf === undefined ? '' : `?ns=${encodeURIComponent(mirrorOf)}`;
+    const url = location ?? new URL(`${base}/${repositoryOf(exchange)}/${path}${query}`);
+    // Another host gets only a credential that the settings name for it. Otherwise it could name its own token server,
+    // and so obtain the registry's credential (CVE-2020-15157).
+    const authAt = (at: URL): AuthConfig | undefined =>
+      sharesCredentials(new URL(base), at)
+        ? credentialOf(exchange)
+        : settings.credentialsOf(at.host, { isForTenant: true });
+    return followRedirects(url, (at) => sendAuthorized(at, message, { ...exchange, auth: authAt(at) }));
+  };
+
+  return { settings, follow, askOne, credentialOf };
 }
 
-/**
- * Reads a whole response body, up to a size limit.
- * @throws OperatingError `IMAGE_PULL_FAILED` if the body exceeds the limit
- */
-export function readAll(body: AsyncIterable<Buffer>, maxBytes = documentMaxBytes): Promise<Buffer> {
-  const tooLarge = (): Error => new OperatingError('IMAGE_PULL_FAILED', 'the response of the registry is too large');
-  return readBytes(body, maxBytes, tooLarge);
+async function followRedirects(url: URL, send: (at: URL) => Promise<Response>): Promise<Response> {
+  let at = url;
+  for (let step = 0; step < maxRedirects; step += 1) {
+    const response = await send(at);
+    const location = firstHeader(response.headers['location']);
+    if (![301, 302, 303, 307, 308].includes(response.statusCode) || location === undefined) return response;
+    await response.body.dump();
+    at = new URL(location, at);
+  }
+  throw new OperatingError('IMAGE_PULL_FAILED', `too many redirects from ${url.origin}${url.pathname}`);
 }
 
-export function firstHeader(header: string | string[] | undefined): string | undefined {
-  return Array.isArray(header) ? header[0] : header;
+/** True for the same origin, and for a redirect from HTTP to HTTPS on the same host. */
+function sharesCredentials(from: URL, to: URL): boolean {
+  return from.host === to.host && (from.protocol === to.protocol || to.protocol === 'https:');
+}
+
+function repositoryOf({ name, endpoint, isPush }: Exchange): string {
+  return (isPush ? undefined : endpoint.rewrite?.(name.repository)) ?? name.repository;
+}
+
+function scopeOf(exchange: Exchange): string {
+  return `repository:${repositoryOf(exchange)}:${exchange.isPush ? 'pull,push' : 'pull'}`;
+}
+
+async function readToken(response: Response, url: URL, { name, auth, isPush }: Exchange) {
+  const { statusCode } = response;
+  const fail = (reason: string): OperatingError =>
+    new OperatingError(
+      isPush ? 'IMAGE_PUSH_FAILED' : 'IMAGE_PULL_FAILED',
+      `${name.host}/${name.repository}: ${reason}`,
+    );
+  if (statusCode === 200) {
+    const token = readBearerToken(await readJsonBody(response));
+    if (token) return token;
+    throw fail(`the token server ${url.host} returned no token`);
+  }
+  const detail = await readDetail(response);
+  if (statusCode === 401 && auth)
+    throw fail(`access denied: the token server ${url.host} rejected the credential${detail}`);
+  if (isPush || ![401, 403, 429].includes(statusCode))
+    throw fail(`the token server ${url.host} responded with status ${statusCode}${detail}`);
+  throw fail(describeStatus(statusCode, { hasCredential: auth !== undefined }) + detail);
 }

@@ -110,22 +110,21 @@ interface FoundManifest {
   readonly named: string;
 }
 
-async function findManifest({ registry, platform }: PullOptions, request: PullRequest): Promise<FoundManifest> {
-  const { version } = request.name;
-  const asked = version.digest ?? version.tag;
-  let reference = request.digest ?? asked;
-  let named: string | undefined;
+async function findManifest({ store, registry, platform }: PullOptions, request: PullRequest): Promise<FoundManifest> {
+  const { host, version } = request.name;
+  const named = request.digest ?? (await registry.resolve(request, version.digest ?? version.tag));
+  // Only images from this registry count. Otherwise anybody who knows the digest of a private image could run it, by
+  // serving that digest from a registry of their own.
+  const known = store.list().filter(({ name, isPulled }) => isPulled && name.startsWith(`${host}/`));
+  let digest = known.find(({ index, manifest }) => index === named && store.read(manifest))?.manifest ?? named;
   for (let step = 0; step < maxIndexDepth; step += 1) {
-    const bytes = await registry.manifest(request, reference);
-    const digest = sha256Digest(bytes);
-    // Verify the content only if it was requested by digest, because a tag may point to any digest.
-    if (reference.startsWith('sha256:') && reference !== digest) {
-      throw new OperatingError('IMAGE_PULL_FAILED', `the registry returned ${digest} for ${reference}`);
-    }
-    named ??= digest;
+    const isStored = known.some(({ manifest }) => manifest === digest) && store.read(digest) !== undefined;
+    const bytes = isStored ? readFileSync(store.blobPath(digest)) : await registry.manifest(request, digest);
+    if (sha256Digest(bytes) !== digest)
+      throw new OperatingError('IMAGE_PULL_FAILED', `the registry returned ${sha256Digest(bytes)} for ${digest}`);
     const manifest = parseManifest(bytes);
     if ('config' in manifest) return { manifest, bytes, digest, named };
-    reference = choosePlatform(manifest, platform).digest;
+    ({ digest } = choosePlatform(manifest, platform));
   }
   throw unusableImageError('its indexes are nested too deeply');
 }

@@ -4,34 +4,33 @@
  * registry may be on the machine's loopback only if the file lists it, or if it is `localhost` and that is allowed.
  *
  *     mirrors:
- *       docker.io: { endpoint: [https://mirror.example.com] }
+ *       docker.io: { endpoint: [https://mirror.example.com], rewrite: { '^(.*)': hub/$1 } }
  *       registry.example.com:5000: { endpoint: [http://registry.example.com:5000] }
  *     configs:
  *       registry.example.com:5000:
  *         auth: { username: alice, password: secret }
  *         tls: { ca_file: ca.crt, insecure_skip_verify: false }
  */
-import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { OperatingError, errorMessageOf } from '@flotilla/base';
+import { errorMessageOf } from '@flotilla/base';
+import { checkConfig, readConfig } from '@flotilla/base/config-file';
 import {
   type Schema,
   anyText,
   boolean,
-  checkDocument,
   converted,
   dictionary,
   list,
   mapping,
   optional,
-  pathText,
   someOf,
   text,
   withDefault,
 } from '@flotilla/base/schema';
+import { readTextFile } from '@flotilla/base/text-file';
 import type { AuthConfig } from '@flotilla/cri';
-import { parse } from 'yaml';
 import { dockerHub } from '../format/image-name.ts';
+import { type Rewrite, compileRewrites } from './rewrites.ts';
 
 export interface RegistryTls {
   /** A PEM CA certificate that is trusted in addition to the machine's CAs, or instead of them if `isOnlyCa` is set. */
@@ -56,6 +55,7 @@ export interface Endpoint {
    * support TLS.
    */
   readonly isPlain?: true;
+  readonly rewrite?: Rewrite | undefined;
 }
 
 export interface RegistrySettings {
@@ -63,19 +63,18 @@ export interface RegistrySettings {
   endpointsOf(host: string): readonly Endpoint[];
   /** Returns the TLS settings for a registry. `host` may include a port. */
   tlsOf(host: string): RegistryTls;
-  credentialsOf(host: string): AuthConfig | undefined;
+  /**
+   * For a tenant, the credential under `*` counts only for hosts that the file names, because a tenant's own registry
+   * could otherwise collect it.
+   */
+  credentialsOf(host: string, options: { readonly isForTenant: boolean }): AuthConfig | undefined;
   /**
    * Returns true if this host is allowed to resolve to the machine's loopback, or to any other address in the cluster.
    */
   allowsLoopback(host: string): boolean;
 }
 
-interface Mirrors {
-  readonly endpoints: ReadonlyMap<string, readonly string[]>;
-  readonly tls: ReadonlyMap<string, RegistryTls>;
-  readonly credentials: ReadonlyMap<string, AuthConfig>;
-  readonly allowsLocalhost: boolean;
-}
+type RegistriesFile = ReturnType<typeof registriesSchema> extends Schema<infer T> ? T : never;
 
 export const allowRegistryRemedy = 'an administrator can allow a registry by naming it in the file of --registries';
 export const loopbackRemedy = 'to allow a registry on this machine, name it in the file of --registries';
@@ -85,43 +84,43 @@ export const loopbackRemedy = 'to allow a registry on this machine, name it in t
  * @throws OperatingError `INVALID_OPTIONS` if the file is invalid; the message lists all its problems
  */
 export function readRegistrySettings(path?: string, { allowsLocalhost = true } = {}): RegistrySettings {
-  if (path === undefined)
-    return settingsFrom({ endpoints: new Map(), tls: new Map(), credentials: new Map(), allowsLocalhost });
-  let document: unknown;
-  try {
-    document = parse(readFileSync(path, 'utf8')) ?? {};
-  } catch (error) {
-    throw new OperatingError('INVALID_OPTIONS', `${path}: ${errorMessageOf(error)}`, { cause: error });
-  }
-  const { value, problems } = checkDocument(registriesSchema(dirname(path)), document);
-  const lines = problems.map((one) => `${path}: ${pathText(one.path) || 'the file'} ${one.message}`);
-  if (lines.length > 0) throw new OperatingError('INVALID_OPTIONS', lines.join('\n'));
-  const endpoints = new Map(Object.entries(value.mirrors).map(([host, { endpoint }]) => [host, endpoint]));
-  const tls = new Map<string, RegistryTls>();
-  const credentials = new Map<string, AuthConfig>();
-  for (const [host, config] of Object.entries(value.configs)) {
-    if (config.auth) credentials.set(host, config.auth);
-    if (config.tls) tls.set(host, config.tls);
-  }
-  return settingsFrom({ endpoints, tls, credentials, allowsLocalhost });
+  if (path === undefined) return settingsFrom({ mirrors: {}, configs: {} }, allowsLocalhost);
+  const config = readConfig({ file: path, code: 'INVALID_OPTIONS' });
+  const { value, problems } = checkConfig(config, registriesSchema(dirname(path)));
+  config.refuse(problems);
+  return settingsFrom(value, allowsLocalhost);
 }
 
-function settingsFrom({ endpoints, tls, credentials, allowsLocalhost }: Mirrors): RegistrySettings {
-  const mirrorHosts = [...endpoints.values()].flat().map((url) => new URL(url).host);
-  const namedHosts = new Set([...mirrorHosts, ...tls.keys(), ...credentials.keys()]);
+function settingsFrom(file: RegistriesFile, allowsLocalhost: boolean): RegistrySettings {
+  const mirrors = new Map(Object.entries(file.mirrors));
+  const configs = new Map(Object.entries(file.configs).map(([host, config]) => [canonicalHost(host), config]));
+  const mirrorHosts = [...mirrors.values()].flatMap(({ endpoint }) => endpoint.map((url) => new URL(url).host));
+  const configured = [...configs].flatMap(([host, { auth, tls }]) => ((auth ?? tls) ? host : []));
+  const namedHosts = new Set([...mirrorHosts, ...configured]);
   return {
     endpointsOf(host) {
-      const mirrors = endpoints.get(host) ?? endpoints.get('*') ?? [];
+      const { endpoint: urls = [], rewrite } = mirrors.get(host) ?? mirrors.get('*') ?? {};
       const isOwn = (url: string): boolean => new URL(url).host === host.toLowerCase().replace(/:443$/, '');
-      const named = mirrors.map((url) => ({ base: baseOf(url), mirrorOf: isOwn(url) ? undefined : host }));
+      const named = urls.map((url) => ({
+        base: baseOf(url),
+        mirrorOf: isOwn(url) ? undefined : host,
+        ...(rewrite && { rewrite }),
+      }));
       // If the settings list the registry itself as an endpoint, add no default endpoint. That allows, for example, a
       // registry that is reached only over HTTP.
-      return mirrors.some(isOwn) ? named : [...named, ...ownEndpoints(host)];
+      return urls.some(isOwn) ? named : [...named, ...ownEndpoints(host)];
     },
-    tlsOf: (host) => tls.get(host) ?? {},
-    credentialsOf: (host) => credentials.get(host),
+    tlsOf: (host) => configs.get(canonicalHost(host))?.tls ?? configs.get('*')?.tls ?? {},
+    credentialsOf: (host, { isForTenant }) =>
+      configs.get(canonicalHost(host))?.auth ??
+      (isForTenant && !namedHosts.has(host) ? undefined : configs.get('*')?.auth),
     allowsLoopback: (host) => namedHosts.has(host) || (allowsLocalhost && isLocalhost(host)),
   };
+}
+
+/** Returns `docker.io` for all names of Docker Hub. */
+export function canonicalHost(host: string): string {
+  return /^(?:index|registry-1)\.docker\.io$/.test(host) ? dockerHub : host;
 }
 
 function ownEndpoints(host: string): readonly Endpoint[] {
@@ -136,6 +135,11 @@ export function isLocalhost(host: string): boolean {
   return /^(?:localhost|127\.0\.0\.1|\[::1\])(?::\d+)?$/.test(host);
 }
 
+function withScheme(endpoint: string): string {
+  if (endpoint.includes('://')) return endpoint;
+  return `${isLocalhost(endpoint.split('/')[0] ?? '') ? 'http' : 'https'}://${endpoint}`;
+}
+
 function baseOf(url: string): string {
   const { origin, pathname } = new URL(url);
   return `${origin}${pathname === '/' ? '/v2' : pathname.replace(/\/$/, '')}`;
@@ -144,11 +148,17 @@ function baseOf(url: string): string {
 /** Returns the schema of a `registries.yaml`. Parsing reads the files that it names, relative to `directory`. */
 export function registriesSchema(directory: string) {
   const example = 'such as https://mirror.example.com';
-  const url = text((value) => URL.canParse(value) && /^https?:/.test(value), `a URL ${example}`);
-  const mirror = mapping({ endpoint: list(url, { min: 1, max: 100 }, `, ${example}`) });
+  const isUrl = (value: string): boolean =>
+    /^(?:https?:\/\/|[^/]*(?:\/[^/]|$))/.test(value) && URL.canParse(withScheme(value));
+  const url = converted(text(isUrl, `a URL ${example}`), withScheme);
+  const rewrite = converted(dictionary(anyText, 'a mapping of regular expressions to replacements'), compileRewrites);
+  const mirror = withDefault(
+    mapping({ endpoint: withDefault(list(url, { min: 0, max: 100 }, `, ${example}`), []), rewrite: optional(rewrite) }),
+    {},
+  );
   const file = converted(optional(anyText), (name, report) => {
     try {
-      return name === undefined ? undefined : readFileSync(resolve(directory, name), 'utf8');
+      return name === undefined ? undefined : readTextFile(resolve(directory, name));
     } catch (error) {
       report([], `can't be read: ${errorMessageOf(error)}`);
       return undefined;
@@ -165,5 +175,8 @@ export function registriesSchema(directory: string) {
   );
   const auth = someOf(['username', 'password', 'auth', 'identity_token'], anyText);
   const byHost = <T>(item: Schema<T>) => withDefault(dictionary(item, 'a mapping of registries'), {});
-  return mapping({ mirrors: byHost(mirror), configs: byHost(mapping({ auth: optional(auth), tls: optional(tls) })) });
+  return mapping({
+    mirrors: byHost(mirror),
+    configs: byHost(withDefault(mapping({ auth: optional(auth), tls: optional(tls) }), {})),
+  });
 }

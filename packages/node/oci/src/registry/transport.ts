@@ -38,6 +38,7 @@ import {
   proxyHeaders,
 } from '@flotilla/base/http-proxy';
 import { machineCas } from '@flotilla/base/machine-cas';
+import { type Response, retryAfterMs } from './responses.ts';
 import type { RegistryTls } from './settings.ts';
 
 export interface TransportOptions {
@@ -70,8 +71,6 @@ export interface Request {
   readonly signal: AbortSignal;
 }
 
-export type Response = Dispatcher.ResponseData;
-
 export interface Transport {
   /** Sends a request, retrying transient failures. Rejects with the error of the last attempt. */
   send(request: Request): Promise<Response>;
@@ -81,6 +80,8 @@ export interface Transport {
 const connectTimeoutMs = 15_000;
 /** The delays between the attempts of a request that fails with a transient error. */
 const retryDelaysMs = [250, 1000, 2000];
+/** A server that asks for a longer wait than this gets no further attempt. */
+const retryAfterMaxMs = 20_000;
 const transientCodes = ['ECONNRESET', 'EPIPE', 'UND_ERR_SOCKET'];
 const transientStatuses = [408, 429, 500, 502, 503, 504];
 /**
@@ -162,6 +163,7 @@ export function createTransport(options: TransportOptions): Transport {
     const request = {
       ...rest,
       ...withInterimLimit(rest.signal),
+      headers: { 'user-agent': 'flotilla', ...rest.headers },
       body: typeof body === 'function' ? body() : body || null,
     };
     const proxy = url.protocol === 'http:' ? proxyFor(url, env) : undefined;
@@ -176,14 +178,16 @@ export function createTransport(options: TransportOptions): Transport {
 
   const sendWithRetries = async (request: Request): Promise<Response> => {
     for (const delayMs of retryDelaysMs) {
+      let askedMs = 0;
       try {
         const response = await sendOnce(request);
-        if (!transientStatuses.includes(response.statusCode)) return response;
+        askedMs = retryAfterMs(response, clock.wallMs()) ?? 0;
+        if (!transientStatuses.includes(response.statusCode) || askedMs > retryAfterMaxMs) return response;
         await response.body.dump();
       } catch (error) {
         if (!transientCodes.includes(errorCodeOf(error) ?? '')) throw error;
       }
-      await sleep(clock, delayMs, request.signal);
+      await sleep(clock, Math.max(delayMs, askedMs), request.signal);
     }
     return sendOnce(request);
   };

@@ -48,7 +48,9 @@ async function startRegistry(t: Test, served: readonly Buffer[] = image.blobs, t
     const { pathname, searchParams } = new URL(request.url ?? '', 'http://registry');
     const key = searchParams.get('digest') ?? pathname.split('/').at(-1) ?? '';
     if (request.method === 'POST') return response.writeHead(202, { location: 'upload-1?state=x' }).end();
-    if (request.method !== 'PUT') return response.writeHead(blobs.has(key) ? 200 : 404).end(blobs.get(key));
+    const found = blobs.get(key);
+    if (request.method !== 'PUT')
+      return response.writeHead(found ? 200 : 404, found && { 'docker-content-digest': sha256(found) }).end(found);
     blobs.set(key, await buffer(request));
     return response.writeHead(201).end();
   };
@@ -93,10 +95,11 @@ t.test(
     ];
     t.equal(
       registry.requests[0]?.headers.accept,
-      [mediaTypes.index, docker[0], mediaTypes.manifest, docker[1]].join(', '),
+      [mediaTypes.index, docker[0], mediaTypes.manifest, docker[1], '*/*'].join(', '),
     );
-    const manifests = ['GET /v2/app/manifests/1', 'GET /v2/app/manifests/D'];
-    t.strictSame([listCalls(registry.requests), list('blobs/sha256')], [manifests, []]);
+    const manifests = ['HEAD /v2/app/manifests/1'];
+    const downloads = ['GET /v2/app/manifests/D', 'GET /v2/app/manifests/D'];
+    t.strictSame([listCalls(registry.requests), list('blobs/sha256')], [[...manifests, ...downloads], []]);
     const use = async ({ chains }: { chains: readonly string[] }): Promise<void> => {
       for (const chain of chains) mkdirSync(store.layerPath('own', chain), { recursive: true });
       await store.sweep();
@@ -158,7 +161,7 @@ t.test('a pull explains each error status of a registry, and retries only the tr
       'pull access denied, repository does not exist or may require authorization: add an image pull secret for it',
       1,
     ],
-    [403, 'pull access denied: the credential lacks permission', 1],
+    [412, 'the registry responded with status 412', 2],
     [404, 'not found', 1],
     [429, 'too many requests: the rate limit of the registry was reached; log in, or try again later', 4],
     [503, 'the registry responded with status 503', 4],
@@ -176,7 +179,7 @@ t.test('a pull explains each error status of a registry, and retries only the tr
     await describeFailure(pull()),
     `IMAGE_PULL_FAILED: too many redirects from http://${host}/v2/app/manifests/1`,
   );
-  t.equal(registry.requests.length, 6);
+  t.equal(registry.requests.length, 10);
   registry.script = ({ socket }) => socket.resetAndDestroy();
   t.equal(
     await describeFailure(pull()),
@@ -378,7 +381,7 @@ t.test('a push that the registry rejects fails with an error that gives the reas
   const cases = [
     [401, '', denied],
     [403, '', denied],
-    [400, '{"errors": [{"message" : "quota exceeded"}]}', 'the registry responded with status 400: quota exceeded'],
+    [400, '{"errors": [{"message" : "quota exceeded"}]}', 'the registry responded with status 400 (quota exceeded)'],
     [200, '', 'the registry responded with status 200'],
   ] as const;
   for (const [status, body, reason] of cases) {

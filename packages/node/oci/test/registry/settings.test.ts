@@ -2,10 +2,17 @@
  * Tests the settings that determine how a registry is contacted: mirrors, proxies, credentials and authentication
  * challenges.
  */
+import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
-import { credentialsFor, ownCredentials, parseDockerConfig, parseImageName, readRegistrySettings } from '@flotilla/oci';
+import {
+  credentialsFor,
+  parseDockerConfig,
+  parseImageName,
+  readDockerLogin,
+  readRegistrySettings,
+} from '@flotilla/oci';
 import { basicAuthorization, parseChallenges, readBearerToken, tokenRequest } from '../../dist/registry/access.js';
 import { proxyFor, proxyHeaders } from '@flotilla/base/http-proxy';
 
@@ -19,6 +26,7 @@ function writeSettings(t: Test, settings: unknown): string {
   return join(createDirectory(t, files), 'registries.yaml');
 }
 
+const forAdmin = { isForTenant: false };
 const own = (base: string) => ({ base, mirrorOf: undefined });
 
 t.test(
@@ -31,7 +39,7 @@ t.test(
     for (const host of ['127.0.0.1.example.com', 'x127.0.0.1', 'localhost.example.com', 'a.localhost'])
       t.strictSame([endpointsOf(host), allowsLoopback(host)], [[own(`https://${host}/v2`)], false]);
     t.strictSame(['localhost', '127.0.0.1:5000', '[::1]', '127.0.0.2'].map(allowsLoopback), [true, true, true, false]);
-    t.strictSame([tlsOf('a'), credentialsOf('a')], [{}, undefined]);
+    t.strictSame([tlsOf('a'), credentialsOf('a', forAdmin)], [{}, undefined]);
     const allows = (allowsLocalhost: boolean) =>
       readRegistrySettings(undefined, { allowsLocalhost }).allowsLoopback('localhost');
     t.strictSame([allows(true), allows(false)], [true, false]);
@@ -68,7 +76,7 @@ t.test(
       { ca: 'CA', cert: 'CERT', key: 'KEY', rejectUnauthorized: false },
       {},
     ]);
-    t.strictSame(settings.credentialsOf('login.io'), auth);
+    t.strictSame(settings.credentialsOf('login.io', forAdmin), auth);
     t.strictSame(['m.io:5000', 'plain.io', 'login.io', 'a.io'].map(settings.allowsLoopback), [true, true, true, false]);
   },
 );
@@ -78,20 +86,18 @@ t.test(
   async (t) => {
     const example = 'such as https://mirror.example.com';
     const cases: readonly (readonly [unknown, readonly string[]])[] = [
-      [[1], ['the file must be a mapping with mirrors, configs']],
+      [[1], ['the config must be a mapping with mirrors, configs']],
       [
         { mirrors: [], configs: 1 },
         ['mirrors must be a mapping of registries, not Array', 'configs must be a mapping of registries, not 1'],
       ],
-      [{ mirrors: { a: null } }, ['mirrors.a must be a mapping with endpoint']],
-      [{ mirrors: { a: {} } }, [`mirrors.a.endpoint must be a list of 1 to 100 entries, ${example}`]],
       [
         { mirrors: { a: { rewrite: 1, endpoint: ['ftp://http:1', 'http://[', ['http://a']] } } },
         [
           ...['"ftp://http:1"', '"http://["', 'Array'].map(
             (url, i) => `mirrors.a.endpoint[${i}] must be a URL ${example}, not ${url}`,
           ),
-          'mirrors.a.rewrite is not known here; known are endpoint',
+          'mirrors.a.rewrite must be a mapping of regular expressions to replacements, not 1',
         ],
       ],
       [
@@ -103,7 +109,9 @@ t.test(
       ],
       [
         {
-          configs: { a: { auth: { password: 1 }, tls: { insecure_skip_verify: 'yes', ca: 'x', key_file: '/absent' } } },
+          configs: {
+            a: { auth: { password: [] }, tls: { insecure_skip_verify: 'yes', ca: 'x', key_file: '/absent' } },
+          },
         },
         [
           'configs.a.auth.password must be a string',
@@ -117,7 +125,7 @@ t.test(
       const path = writeSettings(t, settings);
       t.equal(
         await describeFailure(() => readRegistrySettings(path)),
-        `INVALID_OPTIONS: ${problems.map((one) => `${path}: ${one}`).join('\n')}`,
+        `INVALID_OPTIONS: ${problems.map((one) => `${path}:1: ${one}`).join('\n')}`,
       );
     }
     t.throws(() => readRegistrySettings('/absent'), { code: 'INVALID_OPTIONS', message: /^\/absent: ENOENT/ });
@@ -185,9 +193,9 @@ t.test(
     const home = createDirectory(t, { '.docker/config.json': JSON.stringify({ auths: entries }) });
     override(t, process.env, 'HOME', home);
     override(t, process.env, 'DOCKER_CONFIG', undefined);
-    t.strictSame(ownCredentials(), expected);
+    t.strictSame(await readDockerLogin('a.io'), { credentials: expected });
     override(t, process.env, 'DOCKER_CONFIG', home);
-    t.strictSame(ownCredentials(), new Map());
+    t.strictSame(await readDockerLogin('a.io'), { credentials: new Map() });
   },
 );
 
@@ -205,7 +213,7 @@ t.test(
     );
     const ask = (text: string, auth?: object) =>
       parseChallenges(text)
-        .map((one) => tokenRequest(one, { repository: 'app', auth }))
+        .map((one) => tokenRequest(one, { scope: 'one', auth }))
         .at(-1);
     t.strictSame(ask(header, { username: 'u', password: 'p' }), {
       url: 'https://auth.io/t?a=1&service=reg.io&scope=one&scope=two',
@@ -213,7 +221,7 @@ t.test(
       headers: { authorization: `Basic ${btoa('u:p')}` },
     });
     t.strictSame(ask('Bearer realm="https://auth.io/"'), {
-      url: 'https://auth.io/?scope=repository%3Aapp%3Apull',
+      url: 'https://auth.io/?scope=one',
       method: 'GET',
       headers: {},
     });
@@ -229,13 +237,68 @@ t.test(
       ['Basic encoded', `Basic ${btoa(':')}`],
     );
     t.strictSame(
-      [readBearerToken({ token: 'a', access_token: 'b' }), readBearerToken({ access_token: 'b' })],
-      ['a', 'b'],
+      [{ token: 'a', expires_in: 300 }, { token: '', access_token: 'b' }, null, { token: 1 }].map(readBearerToken),
+      [{ token: 'a', lifetimeMs: 300_000 }, { token: 'b', lifetimeMs: 60_000 }, undefined, undefined],
     );
-    for (const answer of [null, { token: '' }, { token: 1 }])
-      t.equal(
-        await describeFailure(() => readBearerToken(answer)),
-        'IMAGE_PULL_FAILED: the token server of the registry returned no token',
-      );
   },
 );
+
+t.test("registries.yaml has k3s's rewrites, wildcards and short forms", async (t) => {
+  const settings = readRegistrySettings(
+    writeSettings(
+      t,
+      `mirrors:
+  docker.io:
+    endpoint: [m.io, localhost:5000]
+    rewrite: { '^rancher/(?P<name>.*)': 'r/\${name}', '-': _, '(.*)': hub/$1 }
+  quay.io:
+configs:
+  '*': { auth: { username: 007, password: 123456 }, tls: { insecure_skip_verify: yes } }
+  registry-1.docker.io: { auth: { username: hub } }
+---`,
+    ),
+  );
+  const endpoints = settings.endpointsOf('docker.io');
+  t.strictSame(
+    endpoints.map(({ base, rewrite }) => [base, rewrite?.('a/b')]),
+    [
+      ['https://m.io/v2', 'hub/a/b'],
+      ['http://localhost:5000/v2', 'hub/a/b'],
+      ['https://registry-1.docker.io/v2', undefined],
+    ],
+  );
+  t.strictSame(
+    ['rancher/a-b', 'a-b-c'].map((name) => endpoints[0]?.rewrite?.(name)),
+    ['r/a-b', 'a_b_c'],
+  );
+  t.strictSame(settings.tlsOf('any.io'), { rejectUnauthorized: false });
+  t.hasStrict(settings.credentialsOf('any.io', forAdmin), { username: '007', password: '123456' });
+  const userFor = (host: string) => settings.credentialsOf(host, { isForTenant: true })?.username;
+  t.strictSame(['any.io', 'm.io', 'docker.io'].map(userFor), [undefined, '007', 'hub']);
+});
+
+t.test("the helpers of the user's Docker config are asked, and a broken one only explains a refusal", async (t) => {
+  const answer = (user: string) => `#!/bin/sh\necho "{\\"Username\\": \\"${user}\\", \\"Secret\\": \\"$(cat)\\"}"`;
+  const credHelpers = { 'a.io': 'token', 'b.io': 'empty', 'c.io': 'locked', 'd.io': 'absent' };
+  const files = {
+    'config.json': `\uFEFF${JSON.stringify({ credsStore: 'store', credHelpers, auths: { 'c.io': { username: 'c' } } })}`,
+    'docker-credential-store': answer('me'),
+    'docker-credential-token': answer('<token>'),
+    'docker-credential-empty': '#!/bin/sh\necho credentials not found in native keychain; exit 1',
+    'docker-credential-locked': '#!/bin/sh\necho the keychain is locked; exit 1',
+  };
+  const directory = createDirectory(t, files);
+  for (const name of Object.keys(files)) chmodSync(join(directory, name), 0o755);
+  override(t, process.env, 'DOCKER_CONFIG', directory);
+  override(t, process.env, 'PATH', `${directory}:${process.env['PATH']}`);
+  const ask = async (host: string) => {
+    const { credentials, problem } = await readDockerLogin(host);
+    return [credentials.get(host), problem];
+  };
+  t.strictSame(await ask('docker.io'), [{ username: 'me', password: 'https://index.docker.io/v1/' }, undefined]);
+  t.strictSame(await ask('a.io'), [{ username: '', password: '', identity_token: 'a.io' }, undefined]);
+  t.strictSame(await ask('b.io'), [undefined, undefined]);
+  t.match(await ask('c.io'), [{ username: 'c' }, /docker-credential-locked failed: the keychain is locked$/]);
+  t.match((await ask('d.io'))[1], /docker-credential-absent/);
+  t.strictSame(parseDockerConfig(JSON.stringify({ credsStore: 'store', auths: { 'a.io': {} } })), new Map());
+});

@@ -221,6 +221,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
     seccompDefault: flags['seccomp-default'],
     policiesLoadedFile: flags['policies-loaded-file'],
     imageServers: imageServersOf(flags),
+    registryProxy: choice.registryProxy,
     formerLayers: openFormerLayers(flags['root-dir']),
     nodeLeaseDurationSeconds: flags['node-lease-duration-seconds'],
     restartLeaseDurationSeconds: flags['restart-lease-duration-seconds'],
