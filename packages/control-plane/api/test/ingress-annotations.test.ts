@@ -73,7 +73,7 @@ t.test('annotations ask for a redirect or a backend protocol, unless they are wa
 });
 
 t.test('a waiver covers only the annotations that it names in full', async (t) => {
-  const [login, rewrite] = [`${nginx}/auth-url`, `${nginx}/rewrite-target`];
+  const [login, rewrite] = [`${nginx}/auth-url`, `${nginx}/permanent-redirect`];
   const blocking = (waiver: string) =>
     judgeIngressAnnotations(annotated({ [login]: '/', [rewrite]: '/', 'flotilla.dev/ignore-annotations': waiver }))
       .blocking;

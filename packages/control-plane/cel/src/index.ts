@@ -24,7 +24,7 @@ export { unescapeName } from './values/field-name.ts';
 export { type Read, readAny } from './values/json.ts';
 
 // These exports provide RE2 regular expressions, which are also used for the `pattern` keyword of a schema.
-export { matchSteps, matchesPattern, patternProblem } from './regex/pattern.ts';
+export { matchGroups, matchSteps, matchesPattern, patternProblem } from './regex/pattern.ts';
 export { patternWeight } from './regex/weight.ts';
 
 // The remaining exports are the building blocks for CEL function libraries.

@@ -54,7 +54,10 @@ export function createRouter(
       if (backend?.isBlocked) return 'blocked';
       if (backend?.settings.redirectsToHttps && mayRedirect)
         return { origin: httpsOriginFor(client.host, portPairs()) };
-      return backend && (() => backends.targetsOf(backend));
+      if (!backend) return undefined;
+      if (backend.isPathRefused) return 'malformed';
+      const listTargets = () => backends.targetsOf(backend);
+      return backend.rewritten ? { ...backend.rewritten, listTargets } : listTargets;
     },
     clock,
     logger,

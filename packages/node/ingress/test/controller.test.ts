@@ -380,3 +380,19 @@ t.test(
     t.same(taken, [true, true, false]);
   },
 );
+
+t.test('a pod gets the path that rewrite-target makes, with the query of the request', async (t) => {
+  const { client, ask } = await openDefaultBackend(t, await startPod(t, 'pod'));
+  const backend = { service: { name: 'web', port: { number: 80 } } };
+  const paths = [{ path: '/api(/|$)(.*)', pathType: 'ImplementationSpecific' as const, backend }];
+  const annotations = { 'nginx.ingress.kubernetes.io/rewrite-target': '/v1/$2' };
+  await client.resource(ingresses).create({
+    metadata: { name: 'api', namespace: 'shop', annotations },
+    spec: { ingressClassName: 'ours', rules: [{ host: 'shop.example', http: { paths } }] },
+  });
+  const get = async (path: string) => text(await ask({ path, headers: { host: 'shop.example' } }));
+  await until(() => get('/api/users?page=2'), { equals: 'pod GET http://shop.example/v1/users?page=2 ' });
+  t.equal(await get('/API'), 'pod GET http://shop.example/v1/ ');
+  t.equal(await get('/apiary'), 'pod GET http://shop.example/apiary ', 'the default backend gets the other paths');
+  t.match(await get('/api/%2e%2e/admin'), 'malformed');
+});

@@ -2,6 +2,7 @@
 import t from 'tap';
 import type { Ingress } from '@flotilla/api';
 import { routeTable } from '@flotilla/ingress';
+import { joinQueries } from '../dist/routes/rewrite.js';
 
 /**
  * Builds an Ingress from text with one rule per line, in the form `host path pathType service`. The host `-` means any
@@ -127,7 +128,7 @@ t.test('no spelling of a blocked path falls through to an open route', async (t)
     { rule: '- /café Prefix web', blocked: '/caf%C3%A9', open: '/cafe' },
     { rule: '- /admin(/|$)(.*) ImplementationSpecific web', blocked: '/admin /admin/x', open: '/ /admin/public' },
     { rule: '- /admin ImplementationSpecific web', blocked: '/admin.php /admin-api/users', open: '/adm /admin/public' },
-    { rule: '- /v./secret Prefix web', key: 'use-regex', blocked: '/v1/secret', open: '/ /admin' },
+    { rule: '- /v./secret Prefix web', key: 'path-regex', blocked: '/v1/secret', open: '/ /admin' },
     { rule: '- /admin Exact web', key: 'rewrite-target', blocked: '/admin.php /admin/x', open: '/adm' },
     { rule: '- /v1.0 Prefix web', blocked: '/v1.0/x', open: '/v1x0' },
     { rule: '- /admin/* ImplementationSpecific web', blocked: '/admin/x', open: '/x' },
@@ -166,4 +167,73 @@ t.test('no default backend gets around a protection for a whole host', async (t)
     t.equal(isBlocked(blocked, 'auth-type'), false, 'a protection for its own paths does not');
     if (open) t.equal(isBlocked(open, 'auth-tls-secret'), false, 'other hosts keep the default backend');
   }
+});
+
+function annotate(plain: Ingress, annotations: Record<string, string>, namespace = 'shop'): Ingress {
+  const entries = Object.entries(annotations).map(([name, value]) => [`nginx.ingress.kubernetes.io/${name}`, value]);
+  return { ...plain, metadata: { ...plain.metadata, namespace, annotations: Object.fromEntries(entries) } };
+}
+
+function describeRoute(ingresses: readonly Ingress[], path: string): string {
+  const found = routeTable(ingresses).find({ host: 'shop.example', path });
+  if (found?.isBlocked) return 'blocked';
+  if (found?.isPathRefused) return 'refused';
+  return `${found?.backend.service?.name} ${found?.rewritten?.path ?? path}`;
+}
+
+t.test('rewrite-target and use-regex work as in the examples of ingress-nginx', async (t) => {
+  const rewriting = (rule: string, target: string) => [
+    annotate(ingress('a', `- ${rule} web`), { 'rewrite-target': target }),
+    ingress('b', '- / Prefix home'),
+  ];
+  const stripping = rewriting('/something(/|$)(.*) ImplementationSpecific', '/$2');
+  const regex = (rules: string) => [annotate(ingress('a', rules), { 'use-regex': 'true' })];
+  const nested = regex('- /foo/bar Prefix one\n- /foo/bar/.+ Prefix two');
+  for (const [ingresses, path, expected] of [
+    [stripping, '/something', 'web /'],
+    [stripping, '/SomeThing/New%20one', 'web /New%20one'],
+    [stripping, '/something//host', 'web /host'],
+    [stripping, '/somethingelse', 'home /somethingelse'],
+    [stripping, '/x/something/', 'home /x/something/'],
+    [rewriting('/app Prefix', '/'), '/app/x', 'web /'],
+    [rewriting('/app Exact', '/index.html'), '/app', 'web /index.html'],
+    [rewriting('/app(.*) Prefix', '/static/$1'), '/app../secret', 'refused'],
+    [rewriting('/app/(.*) Prefix', '/static/$1'), '/app/..%2Fsecret', 'refused'],
+    [rewriting('/app Prefix', 'https://$host/'), '/app', 'blocked'],
+    [nested, '/foo/bar/1', 'two /foo/bar/1'],
+    [nested, '/foo/bar', 'one /foo/bar'],
+    [regex('- /(?!admin).* Prefix web'), '/x', 'blocked'],
+    [regex('- /(a+)+$ Prefix web'), `/${'a'.repeat(5000)}b`, `undefined /${'a'.repeat(5000)}b`],
+    [regex('- /(.*a){300}$ Prefix web'), `/${'a'.repeat(9000)}b`, 'refused'],
+  ] as const)
+    t.equal(describeRoute(ingresses, path), expected, path.slice(0, 40));
+});
+
+t.test('a rewrite does not lead around a blocked route of the same Service', async (t) => {
+  const login = { 'auth-url': 'https://login.example' };
+  const open = annotate(ingress('open', '- /public/(.*) ImplementationSpecific web'), { 'rewrite-target': '/$1' });
+  const admin = annotate(ingress('admin', '- /admin Prefix web'), login);
+  const hidden = annotate(ingress('hidden', '- /ops/(.*) Prefix web'), { ...login, 'rewrite-target': '/internal/$1' });
+  const other = annotate(ingress('other', '- /shop Prefix other'), login);
+  const everything = annotate(ingress('all', '- /(.*)(.*) Prefix web'), { 'use-regex': 'true' });
+  for (const [path, expected] of [
+    ['/public/x', 'web /x'],
+    ['/public/admin', 'blocked'],
+    ['/public//ADMIN;x/y', 'blocked'],
+    ['/public/internal/x', 'blocked'],
+    ['/public/shop', 'web /shop'],
+    ['/admin', 'blocked'],
+  ] as const)
+    t.equal(describeRoute([open, admin, hidden, other, everything], path), expected, path);
+});
+
+t.test("a probe finds a route by its expression, and the target's query comes before the request's", async (t) => {
+  const table = routeTable([annotate(ingress('a', '- /u/(.*) Prefix web'), { 'rewrite-target': '/user?id=$1' })]);
+  t.equal(table.find({ host: 'a', path: '/', probedRegex: '/u/(.*)' })?.backend.service?.name, 'web');
+  t.strictSame(table.find({ host: 'a', path: '/u/1&admin=1' })?.rewritten, {
+    path: '/user',
+    query: 'id=1%26admin%3D1',
+  });
+  const joined = [undefined, 'a=1', 'a=1?', ''].map((own) => joinQueries(own, '?b=2'));
+  t.strictSame(joined, ['?b=2', '?a=1&b=2', '?a=1', '']);
 });

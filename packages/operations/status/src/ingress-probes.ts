@@ -16,10 +16,11 @@ export const foreignAnswer = 'another program answers at that port';
 /** Probes a route, or only the controller if there is none. Returns an `IngressProbeResult`, or `foreignAnswer`. */
 export async function sendProbe(
   { address, httpPort }: EntryPoint,
-  route: { readonly host: string; readonly path: string } | undefined,
+  route: { readonly host: string; readonly path: string; readonly isRegex?: boolean } | undefined,
   signal: AbortSignal,
 ): Promise<string> {
-  const headers = { host: route?.host ?? address, [ingressProbeHeader]: route ? 'connect' : 'ping' };
+  const regex = route?.isRegex ? ` ${encodeURIComponent(route.path)}` : '';
+  const headers = { host: route?.host ?? address, [ingressProbeHeader]: route ? `connect${regex}` : 'ping' };
   const path =
     route?.path.replace(/[^!-~]+/gu, (text) => Buffer.from(text).toString('hex').replace(/../g, '%$&')) ?? '*';
   const sent = request({ host: address, port: httpPort, method: 'OPTIONS', path, headers, agent: false, signal });

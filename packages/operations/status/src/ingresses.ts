@@ -11,6 +11,7 @@ import {
   type StatusReport,
   explainUnservedIngress,
   findIngressBlocks,
+  judgeIngressAnnotations,
   findIngressClass,
   ingressClasses,
   ingresses,
@@ -31,6 +32,7 @@ import { isExcludedFromBalancers } from './service-paths.ts';
 import { describePolicies, findIsolatingPolicies, hasSelector, readNeighborhoods } from './services.ts';
 
 interface Route {
+  readonly isRegex?: boolean;
   readonly ingress: Ingress;
   readonly host: string;
   readonly path: string;
@@ -186,15 +188,22 @@ async function visitIngresses(served: readonly Ingress[], entrance: Entrance, vi
 
 function listRoutes(ingress: Ingress): readonly Route[] {
   const { rules = [], defaultBackend } = ingress.spec;
+  const { usesRegex = false } = judgeIngressAnnotations(ingress).settings;
   const routes = rules.flatMap(({ host, http }) =>
-    (http?.paths ?? []).map(({ path, backend }) => ({ ingress, host: host || '*', path: path || '/', backend })),
+    (http?.paths ?? []).map(({ path, pathType, backend }) => ({
+      ingress,
+      host: host || '*',
+      path: path || '/',
+      isRegex: usesRegex && pathType !== 'Exact',
+      backend,
+    })),
   );
   if (!defaultBackend || routes.some(({ path }) => path === '/')) return routes;
   return [...routes, { ingress, host: rules[0]?.host || '*', path: `/${unusedName}`, backend: defaultBackend }];
 }
 
 async function tryRoute(
-  { ingress, host, path, backend }: Route,
+  { ingress, host, path, isRegex = false, backend }: Route,
   entrance: Entrance,
   visit: Visit,
 ): Promise<Finding | 'skipped' | undefined> {
@@ -213,7 +222,7 @@ async function tryRoute(
   )
     return failing(`its Service ${name} has no port ${port.name || port.number}`, 'correct the port in the Ingress');
   const reason = await findLastingFailure(async (signal) => {
-    const result = await sendProbe(entrance, { host: host.replace('*', unusedName), path }, signal);
+    const result = await sendProbe(entrance, { host: host.replace('*', unusedName), path, isRegex }, signal);
     // Without ready pods, the Service is scaled to zero, or the checks of Services and workloads name the cause.
     const isIdle = result === 'no-endpoints' && hasSelector(service);
     return result === 'connected' || isIdle ? undefined : result;

@@ -5,6 +5,7 @@
  */
 import type { Annotation } from '../metadata-keys.ts';
 import type { Ingress, Service } from '../object.ts';
+import { findRegexPathProblem, isRewriteTarget } from './regex-paths.ts';
 
 /** Lists the full names of unsupported annotations without which Flotilla may serve the Ingress or the Service. */
 export const waiverAnnotation = 'flotilla.dev/ignore-annotations' satisfies Annotation<{
@@ -29,12 +30,17 @@ export interface IngressSettings {
   readonly redirectsToHttps?: true;
   /** Overrides the `appProtocol` of the Services' ports. */
   readonly backendProtocol?: BackendProtocol;
+  /** True if the paths are regular expressions, except those of the type `Exact`. */
+  readonly usesRegex?: true;
+  /** The path that the pod gets instead of the request's, in which `$1` stands for the first group of the expression. */
+  readonly rewriteTarget?: string;
 }
 
 /** The annotations of other controllers that we implement, as `key=value` with the value in lower case. */
 const implemented = new Map<string, IngressSettings>([
   ['nginx.ingress.kubernetes.io/ssl-redirect=true', { redirectsToHttps: true }],
   ['nginx.ingress.kubernetes.io/force-ssl-redirect=true', { redirectsToHttps: true }],
+  ['nginx.ingress.kubernetes.io/use-regex=true', { usesRegex: true }],
   ['nginx.ingress.kubernetes.io/backend-protocol=https', { backendProtocol: 'https' }],
   ['nginx.ingress.kubernetes.io/backend-protocol=grpc', { backendProtocol: 'h2c' }],
   ['nginx.ingress.kubernetes.io/backend-protocol=grpcs', { backendProtocol: 'h2' }],
@@ -109,7 +115,9 @@ function isOfOtherController(written: string): boolean {
 }
 
 const settingOf = (key: string, value = ''): IngressSettings | undefined =>
-  implemented.get(`${key}=${value.toLowerCase()}`);
+  key === 'nginx.ingress.kubernetes.io/rewrite-target' && isRewriteTarget(value)
+    ? { usesRegex: true, rewriteTarget: value }
+    : implemented.get(`${key}=${value.toLowerCase()}`);
 
 const isHarmless = (key: string, value = ''): boolean =>
   harmless.some(([name, accepts]) => name.test(nameOf(key)) && accepts(value));
@@ -158,8 +166,11 @@ export function judgeIngressAnnotations(ingress: Ingress): {
   for (const key of Object.keys(annotations).filter(isOfOtherController).sort()) {
     const setting = settingOf(key, annotations[key]);
     if (waived.has(key) || isHarmless(key, annotations[key])) ignored.push(key);
-    else if (setting) Object.assign(settings, setting);
-    else blocking.push(key);
+    else if (setting) {
+      const problem = setting.usesRegex && findRegexPathProblem(ingress);
+      if (problem === undefined) Object.assign(settings, setting);
+      else blocking.push(`${key} ${problem}`);
+    } else blocking.push(key);
   }
   return { settings, blocking, ignored };
 }

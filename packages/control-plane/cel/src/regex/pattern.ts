@@ -73,6 +73,14 @@ export function matchesPattern(source: string, text: string): boolean {
   return 'pattern' in made && made.pattern.test(text);
 }
 
+/** Returns the first match of a pattern, followed by its groups, or undefined if there is none. */
+export function matchGroups(source: string, text: string): readonly string[] | undefined {
+  const made = compiledPattern(source);
+  const matcher = 'pattern' in made ? made.pattern.matcher(text) : undefined;
+  if (!matcher?.find()) return undefined;
+  return Array.from({ length: matcher.groupCount() + 1 }, (_, index) => matcher.group(index) ?? '');
+}
+
 /**
  * Returns the worst-case number of steps to match a pattern: the string's length times the number of instructions in
  * the compiled pattern.

@@ -12,6 +12,7 @@ import {
   request as httpRequest,
 } from 'node:http';
 import type { Socket } from 'node:net';
+import { unescape } from 'node:querystring';
 import { type Duplex, pipeline } from 'node:stream';
 import { ingressProbeHeader } from '@flotilla/api';
 import {
@@ -22,6 +23,7 @@ import {
   errorMessageOf,
   limitInterimResponses,
 } from '@flotilla/base';
+import { joinQueries } from '../routes/rewrite.ts';
 import type { Destination } from '../routes/table.ts';
 import { type Client, isLooping, responseHeaders, serverName } from './headers.ts';
 import { createHttp2Backends, usesHttp2 } from './http2-backends.ts';
@@ -58,12 +60,22 @@ interface Redirect {
   readonly origin: string;
 }
 
+/** Sends the request to a backend under another path. */
+interface Rewrite {
+  readonly listTargets: ListTargets;
+  readonly path: string;
+  readonly query: string | undefined;
+}
+
 export interface HttpProxyOptions {
   /**
    * Routes a request to a backend, or returns undefined if no Ingress matches. Each request is routed only once, so
    * that a retry cannot reach another namespace that has taken over the host in the meantime.
    */
-  find(destination: Destination, client: Client): ListTargets | Redirect | 'blocked' | undefined;
+  find(
+    destination: Destination,
+    client: Client,
+  ): ListTargets | Rewrite | Redirect | 'blocked' | 'malformed' | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -85,11 +97,10 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
 
   const serve = async (request: Request, response: Response): Promise<void> => {
     if (isLooping(request.headers)) return reject(response, 508, 'the Service leads back to the ingress controller');
-    const forwarded = prepare(request);
-    const isProbe = request.method === 'OPTIONS' && ingressProbeHeader in request.headers;
-    if (!isProbe && isMalformed(forwarded)) return reject(response, 400, 'the host or the path is malformed');
-    // A probe asks about the backend, so it is routed as if it had followed a redirect to HTTPS.
-    const route = find(forwarded.destination, isProbe ? { ...forwarded.client, isSecure: true } : forwarded.client);
+    const probe = request.method === 'OPTIONS' ? request.headers[ingressProbeHeader] : undefined;
+    const isProbe = probe !== undefined;
+    const { forwarded, route } = routeRequest(find, prepare(request), probe);
+    if (route === 'malformed') return reject(response, 400, 'the host or the path is malformed');
     if (typeof route === 'object') return redirect(response, route.origin + forwarded.path);
     if (isProbe) return answerProbe(request.headers, response as ServerResponse, route);
     if (!route) return reject(response, 404, 'default backend - 404');
@@ -137,12 +148,12 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
     upgrade(request, socket, head) {
       if (!mayUpgrade(request)) return false;
       socket.on('error', () => socket.destroy());
-      const forwarded = prepare(request, ['connection', 'Upgrade', 'upgrade', request.headers.upgrade ?? '']);
-      const route = find(forwarded.destination, forwarded.client);
+      const prepared = prepare(request, ['connection', 'Upgrade', 'upgrade', request.headers.upgrade ?? '']);
+      const { forwarded, route } = routeRequest(find, prepared);
       const openUpgrade: OpenRequest = (target) => open(agents.upgrades, target, forwarded);
       try {
         if (isLooping(request.headers)) endWith(socket, '508 Loop Detected');
-        else if (isMalformed(forwarded)) endWith(socket, '400 Bad Request');
+        else if (route === 'malformed') endWith(socket, '400 Bad Request');
         else if (route === 'blocked') endWith(socket, '503 Service Unavailable');
         else if (typeof route === 'object')
           endWith(socket, `308 Permanent Redirect\r\nlocation: ${route.origin}${forwarded.path}`);
@@ -162,6 +173,24 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
       http2.close();
     },
   };
+}
+
+/** @param probe the value of `ingressProbeHeader`, if the request is a probe */
+function routeRequest(find: HttpProxyOptions['find'], forwarded: Forwarded, probe?: string | string[]) {
+  const { destination, client, path } = forwarded;
+  if (probe === undefined && isMalformed(forwarded)) return { forwarded, route: 'malformed' as const };
+  const probedRegex = /^connect (.*)/su.exec(String(probe))?.[1];
+  // A probe asks about the backend, so it is routed as if it had followed a redirect to HTTPS.
+  const route =
+    probe === undefined
+      ? find(destination, client)
+      : find(
+          { ...destination, ...(probedRegex && { probedRegex: unescape(probedRegex) }) },
+          { ...client, isSecure: true },
+        );
+  if (typeof route !== 'object' || 'origin' in route) return { forwarded, route };
+  const query = joinQueries(route.query, path.slice(destination.path.length));
+  return { forwarded: { ...forwarded, path: route.path + query }, route: route.listTargets };
 }
 
 function attempt(upstream: ClientRequest, target: ProxyTarget, request: Request, logger: Logger): Promise<Attempt> {

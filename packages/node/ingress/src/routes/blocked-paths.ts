@@ -22,7 +22,7 @@ export function toLenientRoute({ path = '/', pathType }: HTTPIngressPath, namesp
 
 /**
  * Returns the pattern that another controller may take a blocked rule for: a regular expression, a glob, or a prefix
- * that need not end at a slash. A tenant's expression is never run here. Instead, it covers all paths that start with
+ * that need not end at a slash. The expression is not run. Instead, it covers all paths that start with
  * its literal beginning: `/admin` for `/admin(/|$)(.*)`.
  */
 export function toPattern(
@@ -51,6 +51,17 @@ export function findBypassed<T extends { readonly lenient: LenientRoute }>(
       (mayLeadAnywhere && lenient.namespace === open?.namespace) ||
       readings.some((reading) => takesOver(lenient, open, reading)),
   );
+}
+
+/** Returns a test for whether a path can match a rule at all, which is much cheaper than the rule's expression. */
+export function createPrefilter(path: string): (route: LenientRoute) => boolean {
+  let simple: string | undefined;
+  return (route) => covers(route, (simple ??= simplify(path)));
+}
+
+/** True if a server could find a `..` in the path. */
+export function hasParentSegment(path: string): boolean {
+  return `${simplify(path)}/`.includes('/../');
 }
 
 function takesOver(blocked: LenientRoute, open: LenientRoute | undefined, path: string): boolean {

@@ -19,11 +19,21 @@ import {
   hasRegexPaths,
   isHostWide,
   judgeIngressAnnotations,
+  matchRegexPath,
+  regexPathSteps,
 } from '@flotilla/api';
 import { anyHost, byAge, orderedClaims, wildcardFor } from '../hosts/claims.ts';
 import { type HostOwners, hostOwners } from '../hosts/owners.ts';
-import { type LenientRoute, findBypassed, toLenientRoute, toPattern } from './blocked-paths.ts';
+import {
+  type LenientRoute,
+  createPrefilter,
+  findBypassed,
+  hasParentSegment,
+  toLenientRoute,
+  toPattern,
+} from './blocked-paths.ts';
 import { decodeUnreserved } from './request-target.ts';
+import { expandTarget } from './rewrite.ts';
 
 export interface Backend {
   readonly namespace: string;
@@ -32,6 +42,10 @@ export interface Backend {
   /** True if the Ingress may ask for a protection that we lack. Its routes keep their place, but answer 503. */
   readonly isBlocked: boolean;
   readonly settings: IngressSettings;
+  /** What the pod gets instead of the request's path. */
+  readonly rewritten?: ReturnType<typeof expandTarget>;
+  /** True if the request must be refused: its path is too costly to match, or would be rewritten to one with `..`. */
+  readonly isPathRefused?: true;
 }
 
 /** Tells which Ingresses are blocked. */
@@ -52,6 +66,8 @@ function routeSourceOf(ingress: Ingress, blocks: Blocks): RouteSource {
 export interface Destination {
   readonly host: string;
   readonly path: string;
+  /** The expression of the route that a probe asks about, which no path could stand for. */
+  readonly probedRegex?: string | undefined;
 }
 
 export interface RouteTable {
@@ -70,6 +86,8 @@ interface Route extends Backend {
   readonly parts: readonly string[];
   /** The rule's path if its type is `Exact`. Undefined for a prefix rule. */
   readonly exact: string | undefined;
+  /** The rule's path if it is matched as a regular expression. */
+  readonly regex: string | undefined;
   readonly lenient: LenientRoute;
   /** The other paths that a blocked rule may have been meant to protect. */
   readonly pattern: LenientRoute | undefined;
@@ -113,7 +131,8 @@ export function routeTable(
     const { rules = [], defaultBackend } = ingress.spec;
     const mayUse = (host: string): boolean => owners.refusal(namespace, host) === undefined;
     const source = routeSourceOf(ingress, blocks);
-    const own = defaultBackend && routeOf({ pathType: 'Prefix', backend: defaultBackend }, source);
+    const { usesRegex: _, rewriteTarget: __, ...settings } = source.settings;
+    const own = defaultBackend && routeOf({ pathType: 'Prefix', backend: defaultBackend }, { ...source, settings });
     if (own && mayUse(anyHost)) {
       if (rules.length === 0) fallback ??= own;
       lastResort ??= own;
@@ -136,7 +155,7 @@ export function routeTable(
   }
   for (const [name, host] of hosts) {
     // The sort is stable, so among equally specific routes the route of the older Ingress stays first.
-    host.routes.sort(byExactness);
+    host.routes.sort(byExactness(host));
     if (!fallback) continue;
     const { namespace } = fallback;
     if (name === anyHost) host.namespaces.add(namespace);
@@ -155,21 +174,77 @@ export function routeTable(
   };
 
   return {
-    find({ host, path: written }, options) {
+    find({ host, path, probedRegex }, options) {
       const found = findHost(host);
       if (!found) return fallback ?? lastResort;
-      const path = decodeUnreserved(written);
-      const parts = partsOf(path);
-      const route = found.routes.find((one) => matches(one, path, parts)) ?? found.fallback;
-      const backend = findBypassed(path, route?.lenient, found.guarded.blocked) ?? route;
-      if (options?.mayRedirect !== true || backend?.isBlocked || backend?.settings.redirectsToHttps) return backend;
-      return findBypassed(path, route?.lenient, found.guarded.redirecting) ?? route;
+      if (probedRegex !== undefined) return found.routes.find(({ regex }) => regex === probedRegex);
+      return findBackend(found, decodeUnreserved(path), options?.mayRedirect === true);
     },
     namespacesOf(host) {
       const backend = fallback ?? lastResort;
       return findHost(host)?.namespaces ?? (backend && new Set([backend.namespace]));
     },
   };
+}
+
+/** The most steps that the regular expressions of a host may take for one request, which is about 0.1 s. */
+const stepsMax = 2_000_000;
+
+function findBackend(host: Host, path: string, mayRedirect: boolean): Backend | undefined {
+  const { route = host.fallback, groups = [], isTooCostly } = matchRoute(host.routes, path);
+  if (route && isTooCostly) return { ...route, isPathRefused: true };
+  const { rewriteTarget } = route?.settings ?? {};
+  const rewritten = rewriteTarget === undefined ? undefined : expandTarget(rewriteTarget, groups);
+  const findGuard = (guarded: readonly Route[]): Route | undefined =>
+    findBypassed(path, route?.lenient, guarded) ??
+    (route && rewritten && findBypassedByRewrite(host, { route, path: rewritten.path }, guarded));
+  const guard =
+    findGuard(host.guarded.blocked) ??
+    (mayRedirect && !route?.isBlocked && !route?.settings.redirectsToHttps
+      ? findGuard(host.guarded.redirecting)
+      : undefined);
+  if (guard || !route || !rewritten) return guard ?? route;
+  return hasParentSegment(rewritten.path) ? { ...route, isPathRefused: true } : { ...route, rewritten };
+}
+
+function matchRoute(
+  routes: readonly Route[],
+  path: string,
+): { readonly route?: Route; readonly groups?: readonly string[]; readonly isTooCostly?: true } {
+  const [asked, mayMatch] = [partsOf(path), createPrefilter(path)];
+  let steps = 0;
+  for (const route of routes) {
+    const { exact, parts, regex } = route;
+    if (regex === undefined) {
+      if (exact === undefined ? parts.every((part, i) => part === asked[i]) : exact === path) return { route };
+    } else if (mayMatch(route.lenient)) {
+      if ((steps += regexPathSteps(regex, path)) > stepsMax) return { route, isTooCostly: true };
+      const groups = matchRegexPath(regex, path);
+      if (groups) return { route, groups };
+    }
+  }
+  return {};
+}
+
+/** Returns the guarded route that protects what a rewritten path would reach in the same Service. */
+function findBypassedByRewrite(
+  { routes }: Host,
+  { route, path }: { readonly route: Route; readonly path: string },
+  guarded: readonly Route[],
+): Route | undefined {
+  const sharesService = ({ namespace, backend }: Route): boolean =>
+    namespace === route.namespace && backend.service?.name === route.backend.service?.name;
+  const guards = guarded.filter(sharesService).flatMap((guard) => {
+    const target = guard.settings.rewriteTarget?.replace(/[$?].*/su, '');
+    const behind =
+      target === undefined
+        ? undefined
+        : toPattern({ ...guard, path: target, pathType: 'Prefix' }, { ...guard, isRegex: true });
+    return behind ? [guard, { ...guard, lenient: behind }] : guard;
+  });
+  if (guards.length === 0) return undefined;
+  const direct = routes.filter((one) => sharesService(one) && one.regex === undefined && !guarded.includes(one));
+  return findBypassed(path, matchRoute(direct, path).route?.lenient, guards);
 }
 
 function listGuardedRoutes({ routes, fallback }: Host): GuardedRoutes {
@@ -237,20 +312,27 @@ interface NamedRoute {
 
 function namedRoutes(ingress: Ingress): readonly NamedRoute[] {
   const { rules = [], defaultBackend } = ingress.spec;
+  const { settings } = judgeIngressAnnotations(ingress);
   if (rules.length === 0) return [{ host: anyHost, name: 'the default backend', backend: defaultBackend }];
   return rules.flatMap(({ host = anyHost, http }): readonly NamedRoute[] => {
     if (!http) return [{ host, name: host, backend: undefined }];
     return http.paths.map((path) => {
-      const matched = describePath(parsePath(path));
+      const matched = describePath({ ...parsePath(path), regex: regexOf(path, settings) });
       return { host, name: `the ${matched} of ${host || 'any host'}`, backend: path.backend };
     });
   });
 }
 
 function routeOf(rule: HTTPIngressPath, source: RouteSource): Route {
-  const lenient = toLenientRoute(rule, source.namespace);
+  // The expression of a blocked rule is not run, because its `pattern` covers more.
+  const regex = source.isBlocked ? undefined : regexOf(rule, source.settings);
+  const lenient = (regex !== undefined && toPattern(rule, source)) || toLenientRoute(rule, source.namespace);
   const pattern = source.isBlocked ? toPattern(rule, source) : undefined;
-  return { ...source, ...parsePath(rule), backend: rule.backend, lenient, pattern };
+  return { ...source, ...parsePath(rule), regex, backend: rule.backend, lenient, pattern };
+}
+
+function regexOf({ path = '/', pathType }: HTTPIngressPath, { usesRegex }: IngressSettings): string | undefined {
+  return usesRegex && pathType !== 'Exact' ? path : undefined;
 }
 
 function parsePath({ path: written = '/', pathType }: HTTPIngressPath): Pick<Route, 'exact' | 'parts'> {
@@ -258,17 +340,27 @@ function parsePath({ path: written = '/', pathType }: HTTPIngressPath): Pick<Rou
   return { parts: partsOf(path), exact: pathType === 'Exact' ? path : undefined };
 }
 
-function describePath({ exact, parts }: Pick<Route, 'exact' | 'parts'>): string {
+/** An expression without special characters competes with the prefix of the same text. */
+function isExpression(regex: string | undefined): regex is string {
+  return regex !== undefined && /[^\w/-]/u.test(regex);
+}
+
+function describePath({ exact, parts, regex }: Pick<Route, 'exact' | 'parts' | 'regex'>): string {
+  if (isExpression(regex)) return `expression ${regex}`;
   return exact === undefined ? `prefix /${parts.join('/')}` : `path ${exact}`;
 }
 
-function matches({ exact, parts }: Route, path: string, asked: readonly string[]): boolean {
-  return exact === undefined ? parts.every((part, i) => part === asked[i]) : exact === path;
-}
-
-function byExactness(a: Route, b: Route): number {
+/**
+ * As in ingress-nginx, the longer path wins. On a shared host, only the literal beginning of an expression counts, so
+ * that padding it takes no route from another namespace.
+ */
+function byExactness({ namespaces }: Host): (a: Route, b: Route) => number {
   const isExact = (route: Route): number => (route.exact === undefined ? 0 : 1);
-  return isExact(b) - isExact(a) || b.parts.length - a.parts.length;
+  const lengthOf = ({ regex, parts }: Route): number =>
+    isExpression(regex) ? regex.length : parts.reduce((sum, part) => sum + 1 + part.length, 0);
+  const literalOf = (route: Route): number =>
+    namespaces.size > 1 && route.regex !== undefined ? route.lenient.path.length - 0.5 : lengthOf(route);
+  return (a, b) => isExact(b) - isExact(a) || literalOf(b) - literalOf(a) || lengthOf(b) - lengthOf(a);
 }
 
 function partsOf(path: string): readonly string[] {
