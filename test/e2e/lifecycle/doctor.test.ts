@@ -53,6 +53,21 @@ t.test(
   },
 );
 
+t.test(
+  "flotilla doctor finds that BusyBox's tar unpacks no layer, and maps ids with an old unshare",
+  { skip: hostsMissing() },
+  async (t) => {
+    const oldMachine = `
+    mount -t tmpfs -o mode=755 none /usr/local/sbin && cd /usr/local/sbin
+    echo nobody:800000:65536 >ranges; mount --bind ranges /etc/subuid; mount --bind ranges /etc/subgid
+    printf '#!/bin/sh\\ncase "$*" in *--map-auto*) exit 1;; esac; exec /usr/bin/unshare "$@"' >unshare; chmod 755 unshare
+    ln -s "$(command -v busybox)" tar
+    exec setpriv --reuid 65534 --regid 65534 --clear-groups "$@"`;
+    const args = ['--mount', 'sh', '-ec', oldMachine, 'sh', process.execPath, ...doctor];
+    t.match(await runCommand('unshare', args, { env }), { code: 1, stdout: /^! +tar: [^]*^ok +subordinate ids/m });
+  },
+);
+
 t.test('flotilla doctor reports that the kernel refuses user namespaces, and exits with 1', whereAllowed, async (t) => {
   // This limit applies only inside the new user namespace, so the host is not affected.
   const refusing = 'echo 0 >/proc/sys/user/max_user_namespaces; exec setpriv --inh-caps=-all --ambient-caps=-all "$@"';

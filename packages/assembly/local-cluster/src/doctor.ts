@@ -5,7 +5,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { dialTcp, errorMessageOf, silentLogger, systemClock, timeoutSignal, shellWord } from '@flotilla/base';
-import { shippedConfig } from '@flotilla/cluster';
+import { readRunning, shippedConfig } from '@flotilla/cluster';
 import {
   cgroupControllers,
   delegatedCgroup,
@@ -18,6 +18,7 @@ import {
   usermodCommand,
 } from '@flotilla/linux';
 import { startEgress } from '@flotilla/network';
+import { tryUnpacking } from '@flotilla/oci';
 import { bareHostname, effectivePort, proxyFor } from '@flotilla/base/http-proxy';
 import {
   type OwnedNamespaces,
@@ -27,10 +28,11 @@ import {
   readSetting,
   tryClusterNamespaces,
 } from '@flotilla/runtime';
-import { controlPlanePorts } from './config/cluster-config.ts';
+import { type ClusterConfig, controlPlanePorts } from './config/cluster-config.ts';
 import { loadClusterConfig } from './config/load.ts';
 import { takenPorts } from './config/ports.ts';
 import { type Finding, findingOfLack } from './machine/finding.ts';
+import { listedClusters } from './project/project-clusters.ts';
 import { enterUserScope, findLogoutProblem, hasOnlyCgroupV2, isInUserManager } from './user/login-session.ts';
 
 export interface Diagnosis {
@@ -48,9 +50,11 @@ export async function diagnoseMachine(env: Environment): Promise<Diagnosis> {
   const trial = await tryClusterNamespaces();
   const namespaces = trial.works ? trial.namespaces : undefined;
   try {
+    const layers = await imageLayers();
     const findings = {
       'user namespaces': trial.works ? { found: 'a trial pod ran' } : withoutSandbox(trial),
       ...(process.platform === 'linux' && {
+        tar: layers,
         'subordinate ids': subordinateIds(namespaces),
         cgroups: cgroups(namespaces, scope.type === 'refused' ? scope.reason : undefined),
         ...(logout && { logout: findingOfLack(logout.cause, 'A cluster stops when you log out.', [logout.remedy]) }),
@@ -60,7 +64,7 @@ export async function diagnoseMachine(env: Environment): Promise<Diagnosis> {
       ports: await fixedPorts(),
       proxy: await httpProxy(env),
     };
-    return { runsImages: trial.works, findings };
+    return { runsImages: trial.works && !layers.lack, findings };
   } finally {
     await namespaces?.close();
   }
@@ -114,6 +118,12 @@ function withoutSandbox({ reason, remedy }: SandboxUnavailable): Finding {
   return findingOfLack(reason, cost, commands.length > 0 ? commands : [`# ${remedy}`.replace(/^# run: /, '')]);
 }
 
+async function imageLayers(): Promise<Finding> {
+  const problem = await tryUnpacking();
+  if (problem === undefined) return { found: 'a trial layer was unpacked' };
+  return findingOfLack(problem, 'Images do not run, because their layers need GNU tar.', [install('tar')]);
+}
+
 function subordinateIds(namespaces: OwnedNamespaces | undefined): Finding {
   if (isRootOfMachine()) return { found: 'root needs none' };
   if (hasSubordinateIds()) return { found: 'they are mapped' };
@@ -124,8 +134,8 @@ function subordinateIds(namespaces: OwnedNamespaces | undefined): Finding {
     return findingOfLack('newuidmap is not installed', cost, [install('uidmap'), ...range]);
   if (range.length > 0) return findingOfLack('you have no range in /etc/subuid and /etc/subgid', cost, range);
   if (!namespaces) return { found: 'configured, but not tried' };
-  return findingOfLack('unshare does not map them', cost, [
-    'unshare --map-root-user --map-auto true    # says why; it needs util-linux 2.38',
+  return findingOfLack('newuidmap does not map them', cost, [
+    'ls -l $(command -v newuidmap newgidmap)    # they must be setuid root, or have capabilities',
   ]);
 }
 
@@ -225,9 +235,14 @@ function privilegedPorts(): Finding {
 }
 
 async function fixedPorts(): Promise<Finding> {
-  const taken = await takenPorts(controlPlanePorts(loadClusterConfig(shippedConfig('local'))).map(({ port }) => port));
-  if (taken.length === 0) return { found: 'those of `--config local` are free' };
-  const cost = '`up --config local` does not start, unless it is what uses them. A plain `up` picks free ports.';
+  const portsOf = (config: ClusterConfig): readonly number[] => controlPlanePorts(config).map(({ port }) => port);
+  const running = listedClusters().flatMap((state) => readRunning(state.running)?.config ?? []);
+  const own = new Set((running as ClusterConfig[]).flatMap(portsOf));
+  const wanted = portsOf(loadClusterConfig(shippedConfig('local')));
+  const taken = await takenPorts(wanted.filter((port) => !own.has(port)));
+  const owner = wanted.some((port) => own.has(port)) ? 'used by your running cluster' : 'free';
+  if (taken.length === 0) return { found: `those of \`--config local\` are ${owner}` };
+  const cost = '`up --config local` does not start. A plain `up` picks free ports.';
   // Suggest `ss` on Linux, because a minimal installation has no `lsof`.
   const commandWords =
     process.platform === 'linux'

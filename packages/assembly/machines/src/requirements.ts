@@ -36,16 +36,23 @@ export function nodePorts(role: 'server' | 'worker'): readonly NodePort[] {
 export const nodeTools: Readonly<Record<string, string>> = { ip: 'iproute2', bridge: 'iproute2', nft: 'nftables' };
 
 /**
- * Checks that the CNI plugins that containerd needs are installed. Returns a message with the remedy if they are
- * missing, and undefined otherwise.
+ * Checks that containerd finds the CNI plugins that it needs. Returns a message with the remedy if it does not.
+ * @param searched the directories in which containerd looks, or none if they are unknown
  */
-export function cniPluginsProblem(): string | undefined {
-  const [directories, plugins] = [
+export function cniPluginsProblem(searched: readonly string[]): string | undefined {
+  const [usual, plugins] = [
     ['/opt/cni/bin', '/usr/lib/cni', '/usr/libexec/cni'],
     ['ptp', 'host-local', 'loopback'],
   ];
-  if (directories.some((directory) => plugins.every((plugin) => existsSync(join(directory, plugin))))) return undefined;
-  return `containerd needs the CNI plugins ${plugins.join(', ')} in one of ${directories.join(', ')}: install the package containernetworking-plugins`;
+  const hasPlugins = (...directories: readonly string[]): boolean =>
+    plugins.every((plugin) => directories.some((directory) => existsSync(join(directory, plugin))));
+  const directories = searched.length > 0 ? searched : usual;
+  if (hasPlugins(...directories)) return undefined;
+  const installed = usual.find((directory) => hasPlugins(directory));
+  const remedy = installed
+    ? `set bin_dir = "${installed}" in the cni section of /etc/containerd/config.toml, and restart containerd`
+    : 'install the package containernetworking-plugins';
+  return `containerd needs the CNI plugins ${plugins.join(', ')} in ${directories.join(' or ')}: ${remedy}`;
 }
 
 /** The LoadBalancer Service in front of the ingress controllers. */

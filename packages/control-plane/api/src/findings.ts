@@ -34,6 +34,7 @@ export const findingCodes = [
   'node-down',
   'node-silent',
   'process-failing',
+  'node-cannot-start-pods',
   'node-not-ready',
   'node-condition',
   'member-unhealthy',
@@ -108,7 +109,8 @@ export const statusPath = '/flotilla/status';
 
 /**
  * The header that makes an `OPTIONS` request a probe, which the ingress controller never forwards. With the value
- * `ping` the controller answers at once, and otherwise it first asks the route's backend for any answer. The same header of the
+ * `ping` the controller answers at once, and otherwise it first asks the route's backend for any answer. The value
+ * `connect EXPRESSION` names a route by its percent-encoded regular expression. The same header of the
  * response holds an {@link IngressProbeResult}.
  */
 export const ingressProbeHeader = 'flotilla-probe';

@@ -120,7 +120,7 @@ export {
   isPrivilegedRoot,
   isRootOfMachine,
   hasUserNamespaces,
-  newUserNamespaceArgs,
+  unshareCommand,
   subordinateIdsRemedy,
   usermodCommand,
   userName,

@@ -7,7 +7,7 @@
  */
 import { errorCodeOf, errorMessageOf, removeOwnTree } from '@flotilla/base';
 import { readScript, runProgram } from '@flotilla/base/child-process';
-import { newUserNamespaceArgs } from './user-namespace.ts';
+import { unshareCommand } from './user-namespace.ts';
 import { toolEnvironment } from './tools.ts';
 
 /** The maximum depth that is removed in this process, so that a container cannot use up its file descriptors. */
@@ -34,5 +34,5 @@ export async function removeTree(path: string): Promise<void> {
 }
 
 function unshare(...args: readonly string[]) {
-  return runProgram(['unshare', ...newUserNamespaceArgs(), ...args], { env: toolEnvironment() });
+  return runProgram([...unshareCommand(), ...args], { env: toolEnvironment() });
 }

@@ -7,6 +7,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { OperatingError, errorCodeOf, shellWord } from '@flotilla/base';
 import { runProgramSync } from '@flotilla/base/child-process';
+import { perlProgram } from './perl/programs.ts';
 import type { ProcessIdentity } from './process-table.ts';
 import { toolEnvironment } from './tools.ts';
 
@@ -92,33 +93,42 @@ function hasAllUsers(map: string): boolean {
   return /^\s*0\s+0\s+4294967295\s*$/.test(map);
 }
 
-let mapsSubordinateIds: boolean | undefined;
+const unshareOneId = ['unshare', '--user', '--map-root-user'];
+/** The variant of `unshareCommand` that maps subordinate ids, once it has been looked for. It is empty if none works. */
+let unshareAllIds: readonly string[] | undefined;
 
-/** Returns the `unshare` arguments that create the cluster's user namespace. The list is empty for root. */
-export function newUserNamespaceArgs(): readonly string[] {
-  if (isPrivilegedRoot()) return [];
-  return ['--user', '--map-root-user', ...(hasSubordinateIds() ? ['--map-auto'] : [])];
+/**
+ * Returns the start of an `unshare` command line that creates the cluster's user namespace, which root does not need.
+ * Further flags and the program follow.
+ */
+export function unshareCommand(): readonly string[] {
+  if (isPrivilegedRoot()) return ['unshare'];
+  return (hasSubordinateIds() && unshareAllIds) || unshareOneId;
 }
 
-function canUnshare(...flags: readonly string[]): boolean {
-  const argv = ['unshare', '--user', '--map-root-user', ...flags, 'true'];
-  return runProgramSync(argv, { env: toolEnvironment() }).code === 0;
+function works(unshare: readonly string[]): boolean {
+  return runProgramSync([...unshare, 'true'], { env: toolEnvironment() }).code === 0;
 }
 
 /** Whether this user may create a user namespace, with or without subordinate ids. */
 export function hasUserNamespaces(): boolean {
-  return process.platform === 'linux' && canUnshare();
+  return process.platform === 'linux' && works(unshareOneId);
 }
 
-/**
- * Returns true if this user can map subordinate IDs. It runs `unshare` once as a trial, because only that shows whether
- * the range, the uidmap programs and a recent `unshare` (util-linux 2.38) are all present.
- */
+/** Returns true if this user can map subordinate IDs. Only a trial shows that, which runs once. */
 export function hasSubordinateIds(): boolean {
   // Check for plain user namespaces first: if the kernel refuses the namespace, `unshare --map-auto` of util-linux 2.38
   // hangs forever.
-  mapsSubordinateIds ??= hasUserNamespaces() && canUnshare('--map-auto');
-  return mapsSubordinateIds;
+  unshareAllIds ??= (hasUserNamespaces() && [[...unshareOneId, '--map-auto'], ...viaNewuidmap()].find(works)) || [];
+  return unshareAllIds.length > 0;
+}
+
+/** Returns the substitute for `--map-auto` before util-linux 2.38, if the user has ranges. */
+function viaNewuidmap(): readonly (readonly string[])[] {
+  const own = subordinateRanges().filter(({ isOwn }) => isOwn);
+  const ranges = ['subuid', 'subgid'].flatMap((wanted) => own.find(({ kind }) => kind === wanted) ?? []);
+  const numbers = ranges.flatMap(({ first, end }) => [first, end - first].map(String));
+  return ranges.length === 2 ? [['perl', '-e', perlProgram('map-ids'), ...numbers, 'unshare']] : [];
 }
 
 /** Returns instructions, for an error message, on how to give the current user subordinate uids and gids. */
@@ -132,7 +142,7 @@ function subordinateRanges() {
     const lines = existsSync(`/etc/${kind}`) ? readFileSync(`/etc/${kind}`, 'utf8') : '';
     return [...lines.matchAll(/^(.+):(\d+):(\d+)$/gm)].map(([, owner, first, size]) => ({
       kind,
-      isOwn: owner === user,
+      isOwn: owner === user || owner === String(process.getuid?.()),
       first: Number(first),
       end: Number(first) + Number(size),
     }));

@@ -17,7 +17,7 @@ import {
   isInstalled,
   isRootOfMachine,
   missingPackages,
-  newUserNamespaceArgs,
+  unshareCommand,
   nodeArchitecture,
   nodeOperatingSystem,
   registerCleanupHook,
@@ -89,7 +89,7 @@ t.test(
   options,
   async (t) => {
     const users = userNamespaceOf(identifyChild(process.pid));
-    t.strictSame([users.command(['tar', '-x']), newUserNamespaceArgs()], [['tar', '-x'], []]);
+    t.strictSame([users.command(['tar', '-x']), unshareCommand()], [['tar', '-x'], ['unshare']]);
     override(t, process, 'getuid', () => 1000);
     const enter = ['nsenter', `--user=/proc/${process.pid}/ns/user`, '--preserve-credentials'];
     t.strictSame(users.command(['tar', '-x']), [...enter, 'tar', '-x']);
@@ -168,7 +168,7 @@ t.test(
       // `unshare`.
       const url = new URL(`../dist/user-namespace.js?${index}`, import.meta.url).href;
       const fresh = (await import(url)) as typeof import('../dist/user-namespace.js');
-      t.strictSame(fresh.newUserNamespaceArgs(), ['--user', '--map-root-user', ...flags]);
+      t.strictSame(fresh.unshareCommand(), ['unshare', '--user', '--map-root-user', ...flags]);
       t.equal(fresh.hasSubordinateIds(), flags.length > 0);
       t.strictSame(sh(`cat /run/trials-${index}`).split('\n'), trials);
     }

@@ -6,7 +6,7 @@ import { linuxConstants } from '../dist/perl/constants.js';
 
 const headers =
   `errno fcntl limits sched signal stddef net/if net/if_arp netinet/in sys/ioctl sys/mount sys/stat sys/statfs
-  sys/statvfs sys/wait linux/capability linux/filter linux/if_ether linux/kcmp linux/keyctl linux/magic linux/mount
+  sys/statvfs sys/syscall sys/wait linux/capability linux/filter linux/if_ether linux/kcmp linux/keyctl linux/magic linux/mount
   linux/openat2 linux/posix_acl linux/prctl linux/rtnetlink linux/seccomp linux/securebits linux/netfilter/nf_tables
   linux/netfilter/nfnetlink_conntrack linux/netfilter/nfnetlink_log`.split(/\s+/);
 

@@ -6,12 +6,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { needs } from '@flotilla/base/test/support/machine-abilities';
-import { newUserNamespaceArgs, removeTree } from '@flotilla/linux';
+import { unshareCommand, removeTree } from '@flotilla/linux';
 import { exchangeLoop } from './support/exchange-loop.ts';
 
 const withPerl = needs('Linux', 'perl');
 /** The fallback to rm(1) runs under this command, which an ordinary user may be forbidden. */
-const canFallBack = spawnSync('unshare', [...newUserNamespaceArgs(), 'true']).status === 0;
+const canFallBack = spawnSync('env', [...unshareCommand(), 'true']).status === 0;
 const names = Array.from({ length: 30 }, (_, index) => `file-${index}`);
 
 function temporaryDirectory(t: Test): string {

@@ -5,6 +5,8 @@ export {
   checkContainerd,
   endContainerdPods,
   listContainerdPods,
+  readCniDirectories,
+  tryContainerdPod,
   openContainerdRuntime,
 } from './containerd/open-containerd.ts';
 export { checkRunc } from './containerd/runc-version.ts';

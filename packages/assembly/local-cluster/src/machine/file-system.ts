@@ -30,7 +30,7 @@ import {
   hasUserNamespaces,
   isInstalled,
   listenPrivately,
-  newUserNamespaceArgs,
+  unshareCommand,
   removeTree,
   toolEnvironment,
 } from '@flotilla/linux';
@@ -146,8 +146,7 @@ const optionalFeatures: readonly (Feature & { readonly cost: string })[] = [
     name: 'files of subordinate ids',
     cost: "Images and volumes with files of other users than root can't be used.",
     isSlow: true,
-    test: (directory) =>
-      !hasSubordinateIds() || succeeds(directory, 'unshare', ...newUserNamespaceArgs(), 'chown', '1:1', 'file'),
+    test: (directory) => !hasSubordinateIds() || succeeds(directory, ...unshareCommand(), 'chown', '1:1', 'file'),
   },
 ];
 

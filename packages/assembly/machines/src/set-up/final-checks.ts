@@ -7,6 +7,7 @@ import type { Finding } from '@flotilla/api';
 import { OperatingError, errorMessageOf, ipAddressIn, sleep, timeoutSignal, unlessAborted } from '@flotilla/base';
 import { type MachineRecord, findLastingProblem, serviceOffsets } from '@flotilla/cluster';
 import { probeNamespace, probePodNetwork } from '@flotilla/network';
+import { tryContainerdPod, trySandbox } from '@flotilla/runtime';
 import { fetchStatus, serviceFindings } from '@flotilla/status';
 import { withNodeClient } from '../clients/clients.ts';
 import { type MachineContext, machinePids, requireRecord } from '../context.ts';
@@ -59,7 +60,7 @@ export async function checkPodServices(record: MachineRecord, context: MachineCo
 }
 
 /**
- * Requests the `flotilla status` checks from a server, and returns the findings. The machine's setup is already
+ * Starts a trial pod, requests the `flotilla status` checks from a server, and returns the findings. The machine's setup is already
  * complete and does not depend on the findings, so this function resolves even if the user interrupts it.
  */
 export async function checkWholeCluster(context: MachineContext): Promise<readonly Finding[]> {
@@ -68,13 +69,37 @@ export async function checkWholeCluster(context: MachineContext): Promise<readon
   const mayPass = ({ code, subject }: Finding): boolean =>
     ['leader-missing', 'api-unavailable'].includes(code) ||
     (subject === `node/${record.nodeName}` && /^(kubelet-unreachable|node-(silent|down|not-ready))$/.test(code));
+  const ofTrial = await tryPod(record, signal);
   const endMs = clock.monotonicMs() + settling.maxMs;
   for (let round = 1; ; round++) {
     const findings = await askServer(record, context);
     if (signal.aborted || round === settling.rounds || clock.monotonicMs() > endMs || !findings.some(mayPass))
-      return findings;
+      return [...ofTrial, ...findings];
     await sleep(clock, settling.pauseMs, signal);
   }
+}
+
+async function tryPod({ runtime, nodeName }: MachineRecord, signal: AbortSignal): Promise<readonly Finding[]> {
+  const failed = (reason: string, remedy: string): readonly Finding[] => [
+    {
+      code: 'node-cannot-start-pods',
+      subject: `node/${nodeName}`,
+      cause: `a trial pod did not start on ${nodeName}: ${reason}`,
+      remedy,
+    },
+  ];
+  if (runtime.type !== 'containerd') {
+    const trial = await trySandbox();
+    return trial.works ? [] : failed(trial.reason, trial.remedy);
+  }
+  // The first trial may have been removed by the kubelet, which does not know it.
+  const reason =
+    (await tryContainerdPod(runtime.endpoint, signal)) && (await tryContainerdPod(runtime.endpoint, signal));
+  if (reason === undefined || signal.aborted) return [];
+  return failed(
+    reason,
+    'check sandbox_image and the cni section in /etc/containerd/config.toml, and restart containerd',
+  );
 }
 
 async function askServer(record: MachineRecord, context: MachineContext): Promise<readonly Finding[]> {

@@ -1,14 +1,15 @@
 /** Contains the container runtime checks of `init` and `join`, and their advice on choosing a runtime. */
 import { existsSync } from 'node:fs';
 import type { MachineRecord } from '@flotilla/cluster';
-import { checkContainerd, listContainerdPods } from '@flotilla/runtime';
+import { tryUnpacking } from '@flotilla/oci';
+import { checkContainerd, listContainerdPods, readCniDirectories } from '@flotilla/runtime';
 import { cniPluginsProblem } from '../requirements.ts';
 
 const defaultSocket = '/run/containerd/containerd.sock';
 const maxNamedPods = 3;
 
 /**
- * Returns the problems that prevent the use of the chosen runtime. Only containerd is checked.
+ * Returns the problems that prevent the use of the chosen runtime.
  * @param isResumed true if an earlier attempt of the same command may have started pods, so that existing pods are not
  *   a problem
  */
@@ -16,10 +17,13 @@ export async function runtimeProblems(
   runtime: MachineRecord['runtime'],
   { isResumed }: { readonly isResumed: boolean },
 ): Promise<readonly string[]> {
-  if (runtime.type !== 'containerd') return [];
+  if (runtime.type !== 'containerd') {
+    const failure = await tryUnpacking();
+    return failure === undefined ? [] : [`image layers can't be unpacked (${failure}): install GNU tar`];
+  }
   const problem =
     (await checkContainerd(runtime.endpoint)) ??
-    cniPluginsProblem() ??
+    cniPluginsProblem(await readCniDirectories(runtime.endpoint)) ??
     (isResumed ? undefined : await foreignPodsProblem(runtime.endpoint));
   return problem === undefined ? [] : [`--runtime containerd: ${problem}`];
 }

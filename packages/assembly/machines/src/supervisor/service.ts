@@ -15,6 +15,7 @@ import {
 import { hasSystemd, systemctl, toolEnvironment } from '@flotilla/linux';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { hasUnit, removeUnits, unitFile, unitName, unitText } from '../system/systemd-units.ts';
+import { seLinuxProblems } from '../system/selinux.ts';
 import { stopNodePods } from './stop-node-pods.ts';
 import { refuseIfRunning, runMachine } from './supervisor.ts';
 
@@ -62,7 +63,9 @@ export function systemdService(context: MachineContext): MachineService {
       if (!hasSystemd())
         return ['systemd does not run this machine: add --foreground, and let your init system run that'];
       const isForeign = existsSync(unitFile) && !hasUnit(state);
-      return isForeign ? [`${unitFile} runs another state directory: \`flotilla leave\` that one first`] : [];
+      return isForeign
+        ? [`${unitFile} runs another state directory: \`flotilla leave\` that one first`]
+        : seLinuxProblems();
     },
     async start({ restart } = { restart: false }) {
       if (!hasUnit(state)) refuseIfRunning(state);

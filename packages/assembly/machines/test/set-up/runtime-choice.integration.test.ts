@@ -2,10 +2,12 @@
 import { onOwnSystem } from '../support/own-system.ts';
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { coverDirectory } from '@flotilla/linux/test/support/own-machine';
-import { startCriServer } from '@flotilla/runtime/test/support/cri-server';
+import { coverDirectory, standIn } from '@flotilla/linux/test/support/own-machine';
+import { tryContainerdPod } from '@flotilla/runtime';
+import { refusal, startCriServer } from '@flotilla/runtime/test/support/cri-server';
 import t from 'tap';
 import { runtimeProblems, suggestContainerd } from '../../dist/set-up/runtime-choice.js';
+import { seLinuxProblems } from '../../dist/system/selinux.js';
 
 t.test(
   "the runtime checks suggest a usable containerd, and reject one that has another cluster's pods",
@@ -35,3 +37,27 @@ t.test(
     );
   },
 );
+
+t.test('containerd is refused if it looks for the CNI plugins in another directory', onOwnSystem, async (t) => {
+  coverDirectory(t, '/opt', { 'cni/bin/ptp': '', 'cni/bin/host-local': '', 'cni/bin/loopback': '' });
+  const { endpoint, answers } = await startCriServer(t);
+  const info = { config: JSON.stringify({ cni: { binDir: '/opt/elsewhere' } }) };
+  answers.Status = () => ({ status: { conditions: [{ type: 'RuntimeReady', status: true }] }, info });
+  t.match(await runtimeProblems({ type: 'containerd', endpoint }, { isResumed: false }), [
+    'in /opt/elsewhere: set bin_dir = "/opt/cni/bin"',
+  ]);
+  const { signal } = new AbortController();
+  t.equal(await tryContainerdPod(endpoint, signal), undefined);
+  answers.RunPodSandbox = refusal('UNKNOWN', 'failed to find plugin "ptp"');
+  t.match(await tryContainerdPod(endpoint, signal), 'failed to find plugin "ptp"');
+});
+
+t.test('where SELinux is enforcing, a Node that systemd cannot run is a problem', onOwnSystem, async (t) => {
+  standIn(t, 'systemd-run', 'exit 203');
+  coverDirectory(t, '/sys/fs', { 'selinux/enforce': '0' });
+  t.strictSame(seLinuxProblems(), []);
+  coverDirectory(t, '/sys/fs', { 'selinux/enforce': '1' });
+  t.match(seLinuxProblems(), [`systemd can't run ${process.execPath}`]);
+  standIn(t, 'systemd-run', 'exit 0');
+  t.strictSame(seLinuxProblems(), []);
+});

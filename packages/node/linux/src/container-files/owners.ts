@@ -6,7 +6,7 @@ import { OperatingError } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { perlProgram } from '../perl/programs.ts';
 import { toolEnvironment } from '../tools.ts';
-import { newUserNamespaceArgs } from '../user-namespace.ts';
+import { unshareCommand } from '../user-namespace.ts';
 
 /**
  * Runs an action of `owners.pl` as root in a user namespace with the cluster's ID mapping, and returns its output.
@@ -15,7 +15,7 @@ import { newUserNamespaceArgs } from '../user-namespace.ts';
 export async function runOwnersAction(action: string, args: readonly string[], signal?: AbortSignal): Promise<string> {
   const perl = ['perl', '-e', perlProgram('owners'), '--', action, ...args];
   const options = { env: toolEnvironment(), ...(signal && { signal }) };
-  const { code, stdout, stderr } = await runProgram(['unshare', ...newUserNamespaceArgs(), ...perl], options);
+  const { code, stdout, stderr } = await runProgram([...unshareCommand(), ...perl], options);
   signal?.throwIfAborted();
   if (code !== 0) throw new OperatingError('OWNERS_FAILED', stderr.trim() || 'the operation was interrupted');
   return stdout;

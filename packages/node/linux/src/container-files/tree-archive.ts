@@ -15,7 +15,7 @@ import { spawn } from '@flotilla/base/child-process';
 import { listDescendants } from '../process-table.ts';
 import { sendSignal } from '../signals.ts';
 import { toolEnvironment } from '../tools.ts';
-import { hasSubordinateIds, newUserNamespaceArgs } from '../user-namespace.ts';
+import { hasSubordinateIds, unshareCommand } from '../user-namespace.ts';
 import { restoreAttributeIds } from './archive-attributes.ts';
 import { checksumArchive } from './archive-checksum.ts';
 import { blockBytes, isPaxHeader } from './archive-parts.ts';
@@ -326,8 +326,7 @@ export function startIn(
   signal.throwIfAborted();
   // Use `cd`, because `tar -C` would interpret backslashes in the path.
   const shellArgs = ['-c', `cd "$0" || exit 2; ${script}`, directory, subdirectory, ...args];
-  const program = hasSubordinateIds() ? 'unshare' : 'sh';
-  const argv = hasSubordinateIds() ? [...newUserNamespaceArgs(), 'sh', ...shellArgs] : shellArgs;
+  const [program = 'sh', ...argv] = [...(hasSubordinateIds() ? unshareCommand() : []), 'sh', ...shellArgs];
   const child = spawn(program, argv, { env: toolEnvironment(), stdio: ['pipe', 'pipe', 'pipe'] });
   // An error on stdin needs no reporting here, because each write's callback receives it too.
   child.stdin.on('error', () => child.stdin.destroy());

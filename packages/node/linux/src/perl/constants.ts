@@ -1,6 +1,6 @@
 /**
  * Linux's constants for the Perl scripts, which can't load `POSIX` or `Fcntl`. A test compares the values with the C
- * headers. Only `O_NOFOLLOW` differs between x64 and arm64.
+ * headers. Only `O_NOFOLLOW` and `SYS_unshare` differ between x64 and arm64.
  */
 import { constants } from 'node:fs';
 
@@ -75,6 +75,7 @@ export const linuxConstants: Readonly<Record<string, number>> = {
   NSFS_MAGIC: 0x6e73_6673,
 
   // Processes and their privileges
+  SYS_unshare: process.arch === 'arm64' ? 97 : 272,
   CLONE_NEWNS: 0x2_0000,
   CLONE_NEWUTS: 0x400_0000,
   CLONE_NEWUSER: 0x1000_0000,

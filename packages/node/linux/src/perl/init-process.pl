@@ -166,6 +166,7 @@ sub execute {
   chdir $directory or die "chdir to cwd (\"$directory\") failed: $!\n";
   my @candidates = $argv[0] =~ m{/} ? $argv[0] : map { "$_/$argv[0]" } grep { length } split /:/, $search_path;
   my ($program) = grep { -f && -x } @candidates;
+  fail(126, "exec: \"$argv[0]\": permission denied\n") if not defined $program and $argv[0] =~ m{/} and -e $argv[0];
   defined $program or fail(127, "\"$argv[0]\": executable file not found in the container\n");
   my @environment;
   push @environment, $ENV{ 'V' . @environment } while exists $ENV{ 'V' . @environment };

@@ -10,6 +10,7 @@ const scripts = {
   connections: readScript(new URL('./connections.pl', import.meta.url)),
   'descriptor-tables': readScript(new URL('./descriptor-tables.pl', import.meta.url)),
   freeze: readScript(new URL('./freeze.pl', import.meta.url)),
+  'map-ids': readScript(new URL('./map-ids.pl', import.meta.url)),
   owners: readScript(new URL('./owners.pl', import.meta.url)),
   pause: readScript(new URL('./pause.pl', import.meta.url)),
   stage: readScript(new URL('./stage.pl', import.meta.url)),

@@ -7,6 +7,7 @@ import type { CriClient } from './cri-client.ts';
 interface ContainerdConfig {
   /** Whether containerd injects CDI devices. The field is absent before containerd 1.7. */
   readonly enableCDI?: boolean | null;
+  readonly cni?: { readonly binDir?: string; readonly binDirs?: readonly string[] | null };
   readonly containerd?: {
     readonly defaultRuntimeName?: string;
     readonly runtimes?: Readonly<Record<string, { readonly options?: { readonly SystemdCgroup?: boolean } | null }>>;
@@ -22,15 +23,18 @@ export interface ContainerdSettings {
   readonly injectsCdiDevices: boolean;
   /** True if containerd supports user namespaces. An older containerd would silently ignore a pod's user namespace. */
   readonly hasUserNamespaces: boolean;
+  /** The directories in which containerd looks for CNI plugins. Empty if it does not say. */
+  readonly cniDirectories: readonly string[];
 }
 
 export async function readSettings({ runtime }: CriClient): Promise<ContainerdSettings> {
   const { info, runtime_handlers: handlers } = await runtime.Status({ verbose: true });
-  const { containerd, enableCDI = false } = JSON.parse(info['config'] ?? '{}') as ContainerdConfig;
+  const { cni, containerd, enableCDI = false } = JSON.parse(info['config'] ?? '{}') as ContainerdConfig;
   const { defaultRuntimeName = '', runtimes = {} } = containerd ?? {};
   return {
     usesSystemdDriver: runtimes[defaultRuntimeName]?.options?.SystemdCgroup === true,
     injectsCdiDevices: enableCDI !== false,
+    cniDirectories: [cni?.binDir ?? '', ...(cni?.binDirs ?? [])].filter((directory) => directory !== ''),
     hasUserNamespaces: handlers.some(({ name, features }) => !name && features?.user_namespaces === true),
   };
 }

@@ -1,4 +1,5 @@
 /** Loads the containerd runtime lazily, because the CRI message definitions are large. */
+import { randomUUID } from 'node:crypto';
 import { errorMessageOf } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
 import { StatusCode, isRpcError } from '@flotilla/wire';
@@ -27,6 +28,37 @@ export async function checkContainerd(endpoint: string): Promise<string | undefi
     return isRpcError(error, StatusCode.UNIMPLEMENTED)
       ? 'containerd does not serve CRI v1: take "cri" out of disabled_plugins in /etc/containerd/config.toml, and restart it'
       : `containerd does not answer at ${endpoint} (${errorMessageOf(error)}): install and start it, or set --container-runtime-endpoint`;
+  } finally {
+    client.close();
+  }
+}
+
+/** Returns the directories in which containerd looks for CNI plugins. */
+export async function readCniDirectories(endpoint: string): Promise<readonly string[]> {
+  const client = (await import('./cri-client.ts')).openCriClient(endpoint);
+  try {
+    return (await (await import('./containerd-settings.ts')).readSettings(client)).cniDirectories;
+  } finally {
+    client.close();
+  }
+}
+
+/**
+ * Starts and removes a pod that has a network, which makes containerd pull and unpack its pause image, and run its CNI
+ * plugins. Returns the reason for a failure, or undefined.
+ */
+export async function tryContainerdPod(endpoint: string, signal: AbortSignal): Promise<string | undefined> {
+  const client = (await import('./cri-client.ts')).openCriClient(endpoint);
+  const metadata = { name: 'flotilla-trial', namespace: 'kube-system', uid: randomUUID(), attempt: 0 };
+  try {
+    const { usesSystemdDriver } = await (await import('./containerd-settings.ts')).readSettings(client);
+    const linux = { cgroup_parent: usesSystemdDriver ? 'system.slice' : '' };
+    const pod = await client.runtime.RunPodSandbox({ config: { metadata, linux } }, { signal, timeoutMs: 120_000 });
+    // The kubelet may be removing the pod already, as it does with every pod that it does not know.
+    await Promise.allSettled([client.runtime.RemovePodSandbox({ pod_sandbox_id: pod.pod_sandbox_id })]);
+    return undefined;
+  } catch (error) {
+    return errorMessageOf(error);
   } finally {
     client.close();
   }

@@ -33,7 +33,7 @@ import {
   identifyChild,
   isPrivilegedRoot,
   isRunning,
-  newUserNamespaceArgs,
+  unshareCommand,
   type ProcessIdentity,
   sharedTaskLimit,
   toolEnvironment,
@@ -121,7 +121,7 @@ export interface NamespacesOptions extends ServiceOptions {
 export async function openClusterNamespaces(options: NamespacesOptions = {}): Promise<OwnedNamespaces> {
   const { hasMachineNetwork = false } = options;
   const unshared = [
-    ...newUserNamespaceArgs(),
+    ...unshareCommand(),
     ...(hasMachineNetwork ? [] : ['--net']),
     '--mount',
     '--pid',
@@ -131,9 +131,9 @@ export async function openClusterNamespaces(options: NamespacesOptions = {}): Pr
   ];
   // `prlimit` limits the number of processes without needing a cgroup: a user namespace applies its creator's limit to
   // all processes that run in it.
-  const limit = [`--nproc=${sharedTaskLimit()}:`, 'unshare'];
+  const limit = `--nproc=${sharedTaskLimit()}:`;
   // Mounts propagate from the host into the namespaces, never the other way.
-  const child = spawn('prlimit', [...limit, ...unshared, '--propagation=slave', 'sh', '-c', firstProcess], {
+  const child = spawn('prlimit', [limit, ...unshared, '--propagation=slave', 'sh', '-c', firstProcess], {
     env: toolEnvironment(),
     ...outsideService(options),
     // The init process is detached so that a signal to the owner's process group, such as Ctrl-C, does not reach it.

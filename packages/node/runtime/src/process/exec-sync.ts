@@ -58,8 +58,10 @@ export async function execSync(
     await Promise.race([command.drained, sleep(clock, drainMs, over.signal).then(() => yieldTurn())]);
     if (failure) throw failure;
     // The sandbox's launcher (`init-process.pl`) looks the program up only inside the container.
-    const notFound = `"${cmd[0]}": executable file not found in the container`;
-    if (code === 127 && stderr().toString().trim() === notFound) throw new OperatingError('EXEC_FAILED', notFound);
+    const denied = `exec: "${cmd[0]}": permission denied`;
+    const launchFailure = code === 126 ? denied : `"${cmd[0]}": executable file not found in the container`;
+    if ((code === 126 || code === 127) && stderr().toString().trim() === launchFailure)
+      throw new OperatingError('EXEC_FAILED', launchFailure);
     return { stdout: stdout(), stderr: stderr(), exit_code: code };
   } finally {
     over.abort();

@@ -223,7 +223,12 @@ function podDialer(
     const network = ip === nodeAddress ? namespaces.network : podNetwork(namespaces, id);
     const inside = createSocketFactory(enterNamespaces({ ...namespaces, network }));
     try {
-      return await inside.dial({ host: 'localhost', port }, options);
+      // The name `localhost` would be looked up in the machine's `/etc/hosts`, which may lack one of these.
+      return await inside
+        .dial({ host: '127.0.0.1', port }, options)
+        .catch((error: unknown) =>
+          inside.dial({ host: '::1', port }, options).catch(() => Promise.reject(error as Error)),
+        );
     } finally {
       inside.close();
     }
