@@ -22,6 +22,7 @@ export async function testData(t: Test, cluster: Cluster): Promise<void> {
   await t.test("compose keeps Redis's data across a process restart and Ctrl-C, and deletes it with down -v", (t) =>
     testRedis(t, cluster),
   );
+  await t.test("volumes_from shares an image's VOLUME and an anonymous volume", (t) => testVolumesFrom(t, cluster));
   await t.test(
     "compose keeps PostgreSQL's anonymous volumes across restarts and updates, and keeps volumes replaced by --renew-anon-volumes until they are pruned",
     (t) => testPostgres(t, cluster),
@@ -85,6 +86,24 @@ services:
   t.match((await project.run('down -v')).stderr, /Volume kv-1-\w+ +Removed/);
   await until('down -v has deleted the volume', () => findFiles(cluster, 'appendonlydir'), { equals: '' });
   await until('the other files are gone too', () => findFiles(cluster, 'farewell'), { equals: '' });
+}
+
+async function testVolumesFrom(t: Test, cluster: Cluster): Promise<void> {
+  const project = openProject(cluster, 'from');
+  project.write({
+    'compose.yaml': `
+services:
+  owner: {image: "redis:7", command: sleep 1000, stop_grace_period: 0s, volumes: [/extra]}
+  reader: {image: "redis:7", command: sleep 1000, stop_grace_period: 0s, volumes_from: ["owner:ro"]}`,
+  });
+  await project.output('up --wait');
+  await project.output('exec owner sh -c', 'echo a > /data/a; echo b > /extra/b');
+  t.equal(await project.output('exec reader cat /data/a /extra/b'), 'a\nb\n');
+  t.match(await project.run('exec reader touch /data/c'), { stderr: 'Read-only' });
+  t.equal(await project.output('run --rm reader cat /data/a'), 'a\n');
+  await project.output('up --wait --force-recreate');
+  t.equal(await project.output('exec reader cat /data/a'), 'a\n', 'recreated services keep the volume');
+  await project.output('down -v');
 }
 
 async function testPostgres(t: Test, cluster: Cluster): Promise<void> {

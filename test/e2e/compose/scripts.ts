@@ -139,6 +139,10 @@ export async function testRun(t: Test, cluster: Cluster): Promise<void> {
         code: 127,
         stderr: /"absent": executable file not found/,
       });
+      t.match(await project.run('run --no-deps --entrypoint /etc/hosts app'), {
+        code: 126,
+        stderr: 'exec: "/etc/hosts": permission denied',
+      });
       t.equal(await output(project, '$compose ps -aq; $compose volumes -q'), '');
     },
   );

@@ -65,6 +65,7 @@ function lossesOf(subject: Subject, unnamed: readonly string[]): readonly string
   const options = buildDockerOptions(subject);
   const keys = Object.entries({
     init: options.init,
+    'anonymous volumes of volumes_from': task.volumesFrom,
     stop_signal: options.stopSignal,
     ulimits: options.ulimits,
     'variables without a value': options.unsetVariables,

@@ -21,6 +21,7 @@ import { nameFields, nameOptions } from './name-resolution.ts';
 import { findHostPorts, isOnHost, networkAttachmentsOf, searchedNetworks } from './network.ts';
 import { placementFields } from './placement.ts';
 import { imageOnlyTargets, replicaMounts, replicaOptions, decideRetention } from './retention.ts';
+import { inheritedMounts } from './volumes-from.ts';
 import { type Subject, canEndForGood, findRestartLimit, isGlobal, isJob, serviceSelector } from './subject.ts';
 
 /**
@@ -36,7 +37,17 @@ export const hashReplicaRevision = memoizedWeakly((subject: Subject): string => 
   const workload = [isGlobal(spec), isJob(spec), canEndForGood(spec), restart?.condition, restart?.maxAttempts];
   const retention = decideRetention(spec);
   const retained = retention ? [retention.containerId, retention.volumesId, imageOnlyTargets(subject)] : [];
-  return shortHash(JSON.stringify([unlabeledTemplate(subject), sorted(labels), forceUpdate, workload, ...retained]), 8);
+  return shortHash(
+    JSON.stringify([
+      unlabeledTemplate(subject),
+      sorted(labels),
+      forceUpdate,
+      workload,
+      ...retained,
+      ...inheritedMounts(subject),
+    ]),
+    8,
+  );
 });
 
 /**

@@ -30,6 +30,7 @@ import type {
   StackServiceStatus,
 } from '../stack-service/stack-service.ts';
 import { type Subject, type VolumeRecord, isGlobal, isJob } from './subject.ts';
+import { inheritVolumes, inheritedMounts } from './volumes-from.ts';
 
 /**
  * The slot (replica ID) under which anonymous volumes are recorded for a global service, which runs one replica per
@@ -49,9 +50,10 @@ export function decideRetention(spec: StackServiceSpec): Retention | undefined {
 type VolumeSubject = Pick<Subject, 'spec' | 'volumes'>;
 
 /** Returns the image's VOLUME directories for which the service's spec does not declare a mount. */
-export function imageOnlyTargets({ spec, volumes }: VolumeSubject): readonly string[] {
+export function imageOnlyTargets(subject: VolumeSubject): readonly string[] {
+  const { spec, volumes } = subject;
   const { mounts = [], files = [] } = spec.task;
-  const declared = new Set([...mounts, ...files].map(({ target }) => target));
+  const declared = new Set([...mounts, ...files, ...inheritedMounts(subject)].map(({ target }) => target));
   return (volumes?.imageVolumes ?? []).filter((target) => !declared.has(target));
 }
 
@@ -92,16 +94,19 @@ export function countAnonymousVolumes(subject: VolumeSubject): number {
 interface RecordInput {
   readonly service: Pick<StackService, 'metadata'>;
   readonly pods: readonly Pod[];
+  readonly sibling: (name: string) => StackService | undefined;
 }
 
 /**
  * Returns the status record of the anonymous volumes that the current spec needs. Replicas keep the claims that are
  * already recorded for them.
  */
-export function nextVolumeRecord({ service, pods }: RecordInput, status: StackServiceStatus): VolumeRecord {
+export function nextVolumeRecord({ service, pods, sibling }: RecordInput, status: StackServiceStatus): VolumeRecord {
   const { currentSpec: spec, previousSpec, update, anonymousVolumes: recorded = [] } = status;
   const retention = spec && decideRetention(spec);
-  if (!retention) return { imageVolumes: status.imageVolumes, anonymousVolumes: status.anonymousVolumes };
+  const inheritedVolumes = inheritVolumes(status, sibling);
+  const inherited = inheritedVolumes && { inheritedVolumes };
+  if (!retention) return { imageVolumes: status.imageVolumes, anonymousVolumes: status.anonymousVolumes, ...inherited };
   const { volumesId } = retention;
   const { name, uid, generation } = service.metadata;
   const reported = [...new Set([...(status.imageVolumes ?? []), ...pods.flatMap(missingImageVolumes.read)])].sort();
@@ -111,7 +116,7 @@ export function nextVolumeRecord({ service, pods }: RecordInput, status: StackSe
     [reported, status.imageVolumes ?? []].find(
       (some) => countAnonymousVolumes({ spec, volumes: { imageVolumes: some } }) <= anonymousVolumesMax,
     ) ?? [];
-  const targets = anonymousTargets({ spec, volumes: { imageVolumes } });
+  const targets = anonymousTargets({ spec, volumes: { imageVolumes, inheritedVolumes } });
   const needed = volumeSlots(spec).flatMap((slot) =>
     targets.map((target): AnonymousVolume => {
       const place = { volumesId, slot, target };
@@ -130,6 +135,7 @@ export function nextVolumeRecord({ service, pods }: RecordInput, status: StackSe
   return {
     imageVolumes: imageVolumes.length > 0 ? imageVolumes : undefined,
     anonymousVolumes: anonymousVolumes.length > 0 ? anonymousVolumes : undefined,
+    ...inherited,
   };
 }
 
@@ -162,7 +168,7 @@ function namedVolumeAt({ volumesId, slot, target }: Place, previous: StackServic
 /** Returns the mounts of one replica, with a claim for each anonymous volume. */
 export function replicaMounts(subject: Subject, slot: string | undefined): readonly Mount[] {
   const { spec, volumes } = subject;
-  const { mounts = [] } = spec.task;
+  const mounts = [...(spec.task.mounts ?? []), ...inheritedMounts(subject)];
   const retention = decideRetention(spec);
   if (!retention) return mounts;
   const replica = { volumesId: retention.volumesId, slot: isGlobal(spec) ? everyNodeSlot : (slot ?? '') };

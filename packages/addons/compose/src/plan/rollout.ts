@@ -64,6 +64,7 @@ export function readRolloutState({ status = {} }: StackService): Rollout {
     imageVolumes,
     anonymousVolumes,
     ...(slotRemovals && { slotRemovals }),
+    ...(status.inheritedVolumes && { inheritedVolumes: status.inheritedVolumes }),
   };
 }
 
@@ -73,7 +74,8 @@ export function advanceRollout(observed: Observed): Rollout {
   const rollout = readRolloutState(service);
   const isNew = rollout.acceptedGeneration !== service.metadata.generation;
   const step = isNew && !findRolloutObstacle(observed) ? accept(observed, rollout) : monitor(observed, rollout);
-  return { ...step, ...nextVolumeRecord(observed, { ...rollout, ...step }) };
+  const cleared = rollout.inheritedVolumes && { inheritedVolumes: undefined };
+  return { ...step, ...cleared, ...nextVolumeRecord(observed, { ...rollout, ...step }) };
 }
 
 export function findRolloutObstacle(observed: Observed): Obstacle | undefined {
@@ -90,7 +92,16 @@ export function findRolloutObstacle(observed: Observed): Obstacle | undefined {
   const obstacles = (spec.dependsOn ?? []).flatMap(
     (one) => dependencyObstacle(one, observed.sibling(one.service)) ?? [],
   );
-  return obstacles.find(({ phase }) => phase === 'Failed') ?? obstacles[0];
+  return obstacles.find(({ phase }) => phase === 'Failed') ?? obstacles[0] ?? findMissingVolumeSource(observed);
+}
+
+/** Without its source's volumes, a backup would silently read an empty directory. */
+function findMissingVolumeSource({ service, sibling }: Observed): Obstacle | undefined {
+  if (service.status?.inheritedVolumes) return undefined;
+  const missing = service.spec.task.volumesFrom?.find((one) => !sibling(one.service)?.status?.currentSpec);
+  return (
+    missing && { phase: 'Failed', message: `cannot share the volumes of ${missing.service}, which does not exist` }
+  );
 }
 
 export function dependencyObstacle(

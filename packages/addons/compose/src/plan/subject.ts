@@ -17,7 +17,10 @@ export interface Subject {
   readonly volumes?: VolumeRecord;
 }
 
-export type VolumeRecord = Pick<StackServiceStatus, 'imageVolumes' | 'anonymousVolumes' | 'slotRemovals'>;
+export type VolumeRecord = Pick<
+  StackServiceStatus,
+  'imageVolumes' | 'anonymousVolumes' | 'inheritedVolumes' | 'slotRemovals'
+>;
 
 export interface ClusterFacts {
   readonly nodes: readonly Node[];

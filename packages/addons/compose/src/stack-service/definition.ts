@@ -134,6 +134,7 @@ const task = objectOf<types.Task>(
       maxReplicasPerNode: { ...count, maximum: 1 },
     }),
     forceUpdate: bytes,
+    volumesFrom: listOf(objectOf<types.VolumeSource>({ service: objectName, readOnly: flag }, 'service')),
     retention: objectOf<types.Retention>(
       { containerId: retentionId, volumesId: retentionId, nodes: textMap },
       'containerId',
@@ -206,6 +207,7 @@ const status = objectOf<StackServiceStatus>({
   lacksHealthcheck: flag,
   slotRemovals: { type: 'object', additionalProperties: count },
   imageVolumes: listOf(text),
+  inheritedVolumes: listOf(objectOf<types.InheritedVolume>({ target: text, claim: text, readOnly: flag })),
   anonymousVolumes: listOf(
     objectOf<types.AnonymousVolume>({ volumesId: text, slot: text, target: text, claim: text, isNamed: flag }),
   ),

@@ -219,6 +219,13 @@ export interface Task {
    * with the pod, as for a Swarm task.
    */
   readonly retention?: Retention | undefined;
+  /** Other services whose first replica shares its anonymous volumes, including its image's VOLUME directories. */
+  readonly volumesFrom?: readonly VolumeSource[] | undefined;
+}
+
+export interface VolumeSource {
+  readonly service: string;
+  readonly readOnly?: boolean | undefined;
 }
 
 /**
@@ -413,6 +420,14 @@ export interface StackServiceStatus {
   /** The VOLUME directories that nodes have found in the service's images. */
   readonly imageVolumes?: readonly string[] | undefined;
   readonly anonymousVolumes?: readonly AnonymousVolume[] | undefined;
+  /** The claims that `task.volumesFrom` stands for. */
+  readonly inheritedVolumes?: readonly InheritedVolume[] | undefined;
+}
+
+export interface InheritedVolume {
+  readonly target: string;
+  readonly claim: string;
+  readonly readOnly?: boolean | undefined;
 }
 
 /** Records which PersistentVolumeClaim backs the anonymous volume of one replica at one mount target. */

@@ -58,7 +58,12 @@ export function resolveNames(
   addresses: Readonly<Record<'ingress' | 'host', string>>,
 ): ConfiguredNames {
   const addressOf = (value: string): string => (value === 'ingress' || value === 'host' ? addresses[value] : value);
-  const all = Object.entries({ '*.localhost': ['ingress'], [hostName]: ['host'], ...hosts });
+  const all = Object.entries({
+    '*.localhost': ['ingress'],
+    [hostName]: ['host'],
+    'host.docker.internal': ['host'],
+    ...hosts,
+  });
   return { hosts: Object.fromEntries(all.map(([name, values]) => [name, values.map(addressOf)])), zones: forwardZones };
 }
 

@@ -232,7 +232,7 @@ export async function listUnusedLinks(site: Site): Promise<readonly PersistentVo
   if (links.length === 0) return [];
   const used = [...(await readState(site)).values()].flatMap(({ object: { spec, status } }) => [
     ...(spec.task.mounts ?? []).map(({ source }) => source),
-    ...(status?.anonymousVolumes ?? []).map(({ claim }) => claim),
+    ...[...(status?.anonymousVolumes ?? []), ...(status?.inheritedVolumes ?? [])].map(({ claim }) => claim),
   ]);
   return links.filter((claim) => !used.includes(claim.metadata.name));
 }

@@ -55,7 +55,7 @@ export async function listVolumes(site: Site): Promise<readonly ProjectVolume[]>
   const used = new Set(
     services.flatMap(({ object: { spec, status }, pods }) => [
       ...(spec.task.mounts ?? []).map(({ source }) => source),
-      ...(status?.anonymousVolumes ?? []).map(({ claim }) => claim),
+      ...[...(status?.anonymousVolumes ?? []), ...(status?.inheritedVolumes ?? [])].map(({ claim }) => claim),
       ...pods.flatMap((pod) => pod.spec.volumes ?? []).map((volume) => volume.persistentVolumeClaim?.claimName),
     ]),
   );

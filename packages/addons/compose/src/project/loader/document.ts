@@ -5,18 +5,7 @@
  */
 import { OperatingError } from '@flotilla/base';
 import { type Path, pathText } from '@flotilla/base/schema';
-import {
-  type Alias,
-  type Document as YamlDocument,
-  LineCounter,
-  type YAMLMap,
-  isAlias,
-  isMap,
-  isScalar,
-  isSeq,
-  parseAllDocuments,
-  visit,
-} from 'yaml';
+import { goScalars, parseYamlStream } from '@flotilla/base/parse-yaml';
 
 export interface Position {
   readonly file: string;
@@ -97,111 +86,69 @@ export const maxDepth = 100;
  *   level
  */
 export function parseDocuments(text: string, file: string): readonly Document[] {
-  const lineCounter = new LineCounter();
-  const at = (offset: number, path: Path): Position => ({ file, line: lineCounter.linePos(offset).line, path });
-  // Duplicate keys and anchors are handled here rather than by the YAML library, because the library's checks take
-  // quadratic time.
-  return parseAllDocuments(text, { schema: 'failsafe', lineCounter, prettyErrors: false, uniqueKeys: false }).map(
-    (document) => {
-      const [error] = document.errors;
-      if (error) throw invalidFileError(at(error.pos[0], []), error.message);
-      const resets: Path[] = [];
-      const anchored = anchoredValues(document);
-      let nodeCount = 0;
-
-      function resolved(yaml: unknown, position: Position): unknown {
-        if (++nodeCount > maxNodes || position.path.length > maxDepth)
-          throw invalidFileError({ ...position, path: position.path.slice(0, 3) }, 'aliases expand without bound');
-        if (!isAlias(yaml)) return yaml;
-        if (!anchored.get(yaml)) throw invalidFileError(position, `unknown anchor "${yaml.source}"`);
-        return anchored.get(yaml);
-      }
-
-      /**
-       * Returns the entries of a mapping, with `<<` merge keys expanded. The mapping's own keys override merged keys,
-       * and among merged mappings the first one wins.
-       */
-      function pairsOf(
-        map: YAMLMap,
-        position: Position,
-        depth: number,
-      ): Map<string, { value: unknown; offset: number }> {
-        if (depth > maxDepth) throw invalidFileError(position, 'aliases expand without bound');
-        const pairs = new Map<string, { value: unknown; offset: number }>();
-        const own = new Set<unknown>();
-        for (const pair of map.items) {
-          const key = resolved(pair.key, position);
-          if (!isScalar(key)) throw invalidFileError(position, 'keys must be strings');
-          const offset = key.range?.[0] ?? 0;
-          if (own.has(key.value))
-            throw invalidFileError(at(offset, position.path), `keys must be unique: ${String(key.value)}`);
-          own.add(key.value);
-          if (key.value !== '<<') {
-            pairs.set(String(key.value), { value: pair.value, offset });
-            continue;
-          }
-          const value = resolved(pair.value, position);
-          for (const item of isSeq(value) ? value.items : [value]) {
-            const merged = resolved(item, position);
-            if (!isMap(merged)) throw invalidFileError(position, '<< takes a mapping or a list of mappings');
-            for (const [name, one] of pairsOf(merged, position, depth + 1)) if (!pairs.has(name)) pairs.set(name, one);
-          }
-        }
-        return pairs;
-      }
-
-      /** Converts a YAML value to a list of one `Node`. Returns an empty list for a value tagged `!reset`. */
-      function convert(source: unknown, position: Position): Node[] {
-        const yaml = resolved(source, position);
-        if (!isMap(yaml) && !isSeq(yaml) && !isScalar(yaml)) return [{ ...position, type: 'null', text: '' }];
-        if (yaml.tag === '!reset' || yaml.tag === '!override') resets.push(position.path);
-        if (yaml.tag === '!reset') return [];
-        if (isScalar(yaml)) {
-          const value = String(yaml.value);
-          const isPlain = yaml.type === 'PLAIN' && yaml.tag !== 'tag:yaml.org,2002:str';
-          return [{ ...position, ...(isPlain ? plainScalar(value) : { type: 'string', text: value }) }];
-        }
-        if (isSeq(yaml)) {
-          const items = yaml.items.flatMap((item, index) =>
-            convert(item, at((item as Alias).range?.[0] ?? 0, [...position.path, index])),
-          );
-          return [{ ...position, type: 'list', items }];
-        }
-        const entries = [...pairsOf(yaml, position, 0)].flatMap(([key, { value, offset }]) =>
-          convert(value, at(offset, [...position.path, key])).map((node) => [key, node] as const),
-        );
-        return [{ ...position, type: 'mapping', entries: new Map(entries) }];
-      }
-
-      const start = at(document.range[0], []);
-      const [root] = convert(document.contents, start);
-      if (root?.type !== 'mapping') throw invalidFileError(start, 'the top level must be a mapping');
-      return { root, resets };
+  const tags = new WeakMap<object, string>();
+  const documents = parseYamlStream(text, {
+    scalars: (source) => new TypedScalar(source),
+    onTag(tag, value) {
+      const node = typeof value === 'object' && value ? value : new TypedScalar((value as string | null) ?? '');
+      tags.set(node, tag);
+      return node;
     },
-  );
-}
-
-/** Maps each alias in the document to its value, which is the closest preceding value with that anchor. */
-function anchoredValues(document: YamlDocument): ReadonlyMap<Alias, unknown> {
-  const [anchors, values] = [new Map<string, unknown>(), new Map<Alias, unknown>()];
-  visit(document, {
-    Alias: (_, alias) => void values.set(alias, anchors.get(alias.source)),
-    Value: (_, value) => void (value.anchor && anchors.set(value.anchor, value)),
+    fail: (reason, { line }) => invalidFileError({ file, line, path: [] }, reason),
   });
-  return values;
+  return documents.map(({ value: contents, line, lineOf }) => {
+    const resets: Path[] = [];
+    let nodeCount = 0;
+
+    /** Converts a YAML value to a list of one `Node`. Returns an empty list for a value tagged `!reset`. */
+    function convert(value: unknown, position: Position): Node[] {
+      if (++nodeCount > maxNodes || position.path.length > maxDepth)
+        throw invalidFileError({ ...position, path: position.path.slice(0, 3) }, 'aliases expand without bound');
+      if (value === null) return [{ ...position, type: 'null', text: '' }];
+      if (typeof value !== 'object') return [{ ...position, type: 'string', text: value as string }];
+      const tag = tags.get(value);
+      if (tag === '!reset' || tag === '!override') resets.push(position.path);
+      if (tag === '!reset') return [];
+      if (value instanceof TypedScalar) return [{ ...position, ...value.scalar }];
+      const child = (key: string | number, inner: unknown): Node[] =>
+        convert(inner, { file, line: lineOf(value, key) ?? position.line, path: [...position.path, key] });
+      if (Array.isArray(value))
+        return [{ ...position, type: 'list', items: value.flatMap((item, i) => child(i, item)) }];
+      const entries = Object.entries(value).flatMap(([key, inner]) =>
+        child(key, inner).map((one) => [key, one] as const),
+      );
+      return [{ ...position, type: 'mapping', entries: new Map(entries) }];
+    }
+
+    const start = { file, line, path: [] };
+    const [root] = convert(contents, start);
+    if (root?.type !== 'mapping') throw invalidFileError(start, 'the top level must be a mapping');
+    return { root, resets };
+  });
 }
 
-function plainScalar(text: string): Scalar {
-  if (/^(~|null|Null|NULL|)$/.test(text)) return { type: 'null', text: '' };
-  if (/^(true|True|TRUE|false|False|FALSE)$/.test(text)) return { type: 'boolean', text: text.toLowerCase() };
-  const digits = text.startsWith('_') ? text : text.replaceAll('_', '');
-  const [, sign, whole] = /^([-+]?)(0x[\da-f]+|0o?[0-7]+|0b[01]+|0|[1-9]\d*)$/i.exec(digits) ?? [];
-  if (whole !== undefined && whole.length < 70) {
-    const value = BigInt(whole.replace(/^0(?=\d)/, '0o'));
-    if (value < 2n ** 64n) return { type: 'number', text: String(sign === '-' ? -value : value) };
+/** A scalar without quotes. If it is a key, the parser turns it into a string, which gives the text as it is written. */
+class TypedScalar {
+  readonly #source: string;
+  readonly scalar: Scalar;
+  readonly [Symbol.toStringTag] = 'TypedScalar';
+
+  constructor(source: string) {
+    this.#source = source;
+    this.scalar = typeScalar(source);
   }
-  const isFloat = /^[-+]?(\.\d+|\d+(\.\d*)?)(e[-+]?\d+)?$/i.test(digits) && Number.isFinite(Number(digits));
-  return isFloat ? { type: 'number', text: goFloatText(Number(digits)) } : { type: 'string', text };
+
+  toString(): string {
+    return this.#source;
+  }
+}
+
+function typeScalar(source: string): Scalar {
+  const value = goScalars(source);
+  if (value === null) return { type: 'null', text: '' };
+  if (typeof value === 'number') return { type: 'number', text: goFloatText(value) };
+  if (typeof value === 'bigint') return { type: 'number', text: String(value) };
+  return typeof value === 'boolean' ? { type: 'boolean', text: String(value) } : { type: 'string', text: source };
 }
 
 /** Formats a float as Go's `%v` does, so that a container's environment gets the same text as with Docker Compose. */

@@ -7,6 +7,7 @@ import { closeSync, existsSync, openSync, readSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OperatingError, errorCodeOf, isRecord, errorMessageOf } from '@flotilla/base';
 import type { Path } from '@flotilla/base/schema';
+import { decodeText } from '@flotilla/base/text-file';
 import {
   type Document,
   type Node,
@@ -56,7 +57,7 @@ function readLimited(file: string): string {
   try {
     for (let size = 0; size <= fileMaxBytes;) {
       const count = readSync(descriptor, bytes.subarray(size));
-      if (count === 0) return bytes.toString('utf8', 0, size);
+      if (count === 0) return decodeText(bytes.subarray(0, size), file);
       size += count;
     }
     throw new Error('it is larger than 4 MiB');
@@ -73,6 +74,7 @@ export function readText(file: string, from?: Position): string {
   try {
     return readLimited(file);
   } catch (error) {
+    if (errorCodeOf(error) === 'TEXT_INVALID') throw new OperatingError('COMPOSE_INVALID', errorMessageOf(error));
     const message =
       errorCodeOf(error) === 'ENOENT' ? `${file} does not exist` : `can't read ${file}: ${errorMessageOf(error)}`;
     throw from ? invalidFileError(from, message) : new OperatingError('COMPOSE_INVALID', message, { cause: error });

@@ -2,8 +2,8 @@
  * Builds the one-off container of `compose run`: a separate StackService, copied from a service of the project and
  * modified by the command's flags.
  */
-import { readFileSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
+import { readTextFile } from '@flotilla/base/text-file';
 import { borrowedAnnotation, toObjectName } from '../../stack-service/names.ts';
 import type { StackService } from '../../stack-service/stack-service.ts';
 import { type Position, newBudget } from '../loader/document.ts';
@@ -146,7 +146,7 @@ function withVolumeKey(mount: Mount, { volumes }: Project): Mount {
 function readVariables({ env = [], envFromFile = [] }: ServiceOverrides, { environment }: Project, shell: Shell) {
   const variables = new Map<string, string>();
   for (const file of envFromFile) {
-    readDotenv({ file, text: readFileSync(file, 'utf8'), spend: newBudget() }, variables, {
+    readDotenv({ file, text: readTextFile(file), spend: newBudget() }, variables, {
       lookup: (name) => environment.get(name),
       warn: (_, message) => shell.warn(`${file}: ${message}`),
     });

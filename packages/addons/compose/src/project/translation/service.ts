@@ -130,6 +130,10 @@ function taskOf(subject: Subject): Task {
     drains: service.deploy?.update_config && true,
     mounts: unlessEmpty(mounts),
     files: unlessEmpty(files),
+    volumesFrom: unlessEmpty(service.volumes_from)?.map((entry) => ({
+      service: toObjectName(entry.replace(/:.*/s, '')),
+      readOnly: entry.endsWith(':ro') || undefined,
+    })),
     healthcheck: healthcheckOf(subject),
     restart: restartOf(subject),
     ...translateNetworking(subject),

@@ -51,25 +51,20 @@ export function translateStorage(subject: Subject): { mounts: Mount[]; files: Fi
 }
 
 /**
- * Returns the project with each `volumes_from` expanded into the mounts of the referenced service.
- * @throws OperatingError `COMPOSE_INVALID` if one of those volumes cannot be shared. Ignoring it would be dangerous: a
- *   backup container would silently see an empty directory.
+ * Returns the project with the named volumes and bind mounts that each `volumes_from` stands for. The controller adds the
+ * anonymous volumes, because only a node knows an image's VOLUME directories.
+ * @throws OperatingError `COMPOSE_INVALID` if the source is not another service
  */
-export function withInheritedVolumes(project: Project, warn: Context['warn']): Project {
+export function withInheritedVolumes(project: Project): Project {
   const services = { ...project.services, ...project.disabledServices };
   const mountsOf = (name: string, chain: readonly string[]): readonly ServiceMount[] => {
     const { volumes = [], volumes_from: sources = [] } = services[name] ?? {};
     const path = ['services', name, 'volumes_from'];
     const inherited = sources.flatMap((entry) => {
       const [source = '', mode] = entry.split(':');
-      const mounts = source in services && !chain.includes(source) ? mountsOf(source, [...chain, name]) : [];
-      const shared = mounts.filter(({ type }) => type !== 'tmpfs');
-      if (shared.length === 0 || shared.some((mount) => !mount.source))
-        throw invalidFileError(
-          project.positionOf(path),
-          `${entry} must be a service whose volumes all have a name or a path`,
-        );
-      warn(path, `only the mounts in the file are shared, and not the VOLUME directories of the image of ${source}`);
+      if (!(source in services) || chain.includes(source))
+        throw invalidFileError(project.positionOf(path), `${entry} must be another service of the project`);
+      const shared = mountsOf(source, [...chain, name]).filter((mount) => mount.type !== 'tmpfs' && mount.source);
       return shared.map((mount) => ({ ...mount, ...(mode === 'ro' && { read_only: true }) }));
     });
     return [...new Map([...inherited, ...volumes].map((mount) => [mount.target, mount])).values()];

@@ -62,7 +62,7 @@ export function translate(given: Project, { sharesFiles, node }: Pick<Context, '
   const warn: Context['warn'] = (path, message) => void warnings.add(messageAt(given.positionOf(path), message));
   const uid = sharesFiles ? process.getuid?.() : undefined;
   const user = uid ? `${uid}:${process.getgid?.()}` : undefined;
-  const project = withInheritedVolumes(applyUserNamespaceMode(withKeptIds(given, uid), user), warn);
+  const project = withInheritedVolumes(applyUserNamespaceMode(withKeptIds(given, uid), user));
   const context: Context = {
     project,
     isLocal: sharesFiles && node === undefined,

@@ -86,12 +86,13 @@ await t.test('a YAML alias in a compose file refers to the closest preceding anc
 
 await t.test('loadProject reports a YAML error with its line number', async (t) => {
   const cases = [
-    ['services:\n  web:\n    image: i\n    image: j', 'compose.yaml:4: services.web: keys must be unique: image'],
-    ['\nx-a: *b', 'compose.yaml:2: x-a: unknown anchor "b"'],
-    ['x-a: {[a]: b}', 'compose.yaml:1: x-a: keys must be strings'],
-    ['x-a: {<<: b}', 'compose.yaml:1: x-a: << takes a mapping or a list of mappings'],
-    ['x-a: &a [*a]', 'compose.yaml:1: x-a[0][0]: aliases expand without bound'],
-    ['x-a: &a {<<: *a}', 'compose.yaml:1: x-a: aliases expand without bound'],
+    ['services:\n  web:\n    image: i\n    image: j', 'compose.yaml:4: key "image" already set in map'],
+    ['\nx-a: *b', 'compose.yaml:2: unidentified alias "b"'],
+    ['x-a: {[a]: b}', 'compose.yaml:1: keys must be strings'],
+    ['x-a: {{ b }}', 'compose.yaml:1: keys must be strings'],
+    ['x-a: {<<: b}', 'compose.yaml:1: << takes a mapping or a list of mappings'],
+    ['x-a: &a [*a]', 'compose.yaml:1: exceeded max depth'],
+    ['x-a: &a {<<: *a}', 'compose.yaml:1: << takes a mapping or a list of mappings'],
     ['[a]', 'compose.yaml:1: the top level must be a mapping'],
     ['!reset {}', 'compose.yaml:1: the top level must be a mapping'],
     ['', 'compose.yaml: empty compose file'],
@@ -101,7 +102,10 @@ await t.test('loadProject reports a YAML error with its line number', async (t) 
     ],
   ] as const;
   for (const [text, message] of cases) t.equal(loadingError(text), message, message);
-  t.match(loadingError('name: a\nservices: "open'), /^compose\.yaml:2: Missing closing "quote$/);
+  t.match(
+    loadingError('name: a\nservices: "open'),
+    /^compose\.yaml:2: unexpected end of the stream within a double quoted scalar$/,
+  );
 });
 
 const env = { SET: 'value', EMPTY: '', DOLLAR: 'a$SET', _low9: 'low' };

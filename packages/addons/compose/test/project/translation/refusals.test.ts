@@ -93,8 +93,7 @@ await t.test(
       ['volumes: [{type: image, source: j, target: /b}]', /type image is not supported/],
       ['volumes: ["far:/a"]', /far.driver_opts: .* somewhere else/, 'volumes: {far: {driver_opts: {type: nfs}}}'],
       ['volumes: ["far:/a"]', /far.driver: .* somewhere else/, 'volumes: {far: {driver: rclone}}'],
-      ['volumes_from: [chained]', /all have a name or a path/],
-      ['volumes_from: ["container:other"]', /all have a name or a path/],
+      ['volumes_from: ["container:other"]', /must be another service/],
       [fixed, /lies in no subnet/],
       [fixed, /lies in no subnet/, network('ipam: {config: [{subnet: 10.2.0.0/16}]}')],
       ['', /encrypted: .* more open/, network('driver_opts: {encrypted: ""}')],
@@ -132,7 +131,7 @@ await t.test(
       { type: 'bind', source: '/usr', target: '/a' },
       { type: 'volume', source: 'data', target: '/b', readOnly: true },
     ]);
-    t.match(warnings, [/not the VOLUME directories/]);
+    t.strictSame([task?.volumesFrom, warnings], [[{ service: 'vpn', readOnly: true }], []]);
   },
 );
 
