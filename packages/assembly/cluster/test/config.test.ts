@@ -10,17 +10,17 @@ void t.test('a config document lists each problem once, by the line of its key o
   const paths = [['store', 'members'], ['name'], ['name'], [], ['store', 'absent'], ['absent']];
   t.strictSame(
     document.describe(paths.map((path) => ({ path, message: 'is wrong' }))),
-    ['1: the config', '1: absent', '2: name', '4: store.absent', '5: store.members'].map(
+    ['1: the config', '1: absent', '2: name', '3: store.absent', '5: store.members'].map(
       (at) => `c.yaml:${at} is wrong`,
     ),
   );
 });
 
-void t.test('parseConfigDocument accepts an empty file, and gives one line for each YAML error', async (t) => {
+void t.test('parseConfigDocument accepts an empty file, and names the line of a YAML error', async (t) => {
   t.strictSame(parseConfigDocument('', 'c').value, {});
   for (const [source, expected] of [
-    ['a: 1\na: 2\na: 3', /^CONFIG_INVALID: c: .* line 2, column 1:\nc: .* line 3, column 1:$/],
-    ['a: *none', /^CONFIG_INVALID: c: Unresolved alias/],
+    ['a: 1\na: 2\na: 3', /^CONFIG_INVALID: c:2: key "a" already set in map$/],
+    ['a: *none', /^CONFIG_INVALID: c:1: unidentified alias/],
   ] as const)
     t.match(await describeFailure(() => parseConfigDocument(source, 'c')), expected);
 });

@@ -153,7 +153,7 @@ void t.test(
       t.match(await problems(text), /^[\w.]+ must be .*, or their number$/, text);
     t.match(await problems('nodes: 3'), /; the nodes themselves are `kubelets`$/);
     t.match(await problems('[]'), /^the config must/);
-    t.match(await problems('name: *x'), /^\/etc\/c\.yaml: .*alias/);
+    t.match(await problems('name: *x'), /^unidentified alias "x"/);
     t.match(await problems('dns: x\nname: 1'), /^dns .*\n\/etc\/c\.yaml:2: name /);
   },
 );

@@ -125,7 +125,7 @@ void t.test('parseClusterConfig names every unknown or malformed field in its er
   t.same(problemsOf(small.replace('{ name: n }', '{ port: 1.5 }')), [
     'test.yaml:4: kubelets[0].port must be a whole number from 0 to 65535, not 1.5',
   ]);
-  t.match(problemsOf(`${small}dns: &itself [*itself]`), [/dns must be a whole number from 0 to 4, not Array/]);
+  t.match(problemsOf(`${small}dns: &itself [*itself]`), [/exceeded max depth/]);
   t.match(problemsOf(`${small}nodes: []`), [/nodes must be a mapping/]);
   t.end();
 });
@@ -158,7 +158,7 @@ void t.test(
 
 void t.test('loading a cluster config reports a missing file, invalid YAML, or content that is not a mapping', (t) => {
   t.throws(() => loadClusterConfig('/nowhere/x.yaml'), { code: 'CONFIG_UNREADABLE', message: /\/nowhere\/x\.yaml/ });
-  t.match(problemsOf('a: [1,\nb: }'), [/^test\.yaml: /]);
+  t.match(problemsOf('a: [1,\nb: }'), [/^test\.yaml:2: /]);
   t.match(problemsOf('just text')[0], /test\.yaml:1: the config must be a mapping/);
   t.end();
 });

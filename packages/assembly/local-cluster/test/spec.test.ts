@@ -17,6 +17,7 @@ const names = {
   hosts: {
     '*.localhost': ['10.243.0.9'],
     'host.flotilla.internal': ['10.243.0.10'],
+    'host.docker.internal': ['10.243.0.10'],
     'a.test': ['10.243.0.9', '10.243.0.10', '::2'],
   },
   zones: { corp: ['10.0.0.53'] },

@@ -4,6 +4,7 @@
  */
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { readTextFile } from '@flotilla/base/text-file';
 import { type StateDirectory, type StoreSpec, replaceFile } from '@flotilla/cluster';
 
 export type Datastore = Extract<StoreSpec, { type: 'external' }>;
@@ -21,7 +22,7 @@ export function saveDatastore(state: StateDirectory, { endpoints, tls }: Datasto
   mkdirSync(files.directory, { recursive: true, mode: 0o700 });
   for (const name of ['authority', 'certificate', 'key'] as const) {
     const source = tls?.[name];
-    if (source !== undefined) replaceFile(files.tls[name], readFileSync(source, 'utf8'), { flush: true });
+    if (source !== undefined) replaceFile(files.tls[name], readTextFile(source), { flush: true });
   }
   replaceFile(files.endpoints, `${JSON.stringify({ endpoints })}\n`, { flush: true });
 }

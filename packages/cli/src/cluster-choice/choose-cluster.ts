@@ -2,9 +2,10 @@
  * Chooses the cluster that a command works on: the cluster named by `--cluster` or `--config`, or else the only one
  * that is running. Also chooses the kubeconfig for it.
  */
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { OperatingError, shellWord } from '@flotilla/base';
+import { readTextFile } from '@flotilla/base/text-file';
 import {
   type RunningCluster,
   type StateDirectory,
@@ -329,7 +330,7 @@ export function kubeconfigOfEnvironment(env: KubeconfigChoice['env']): string | 
   const files = (env['KUBECONFIG'] ?? '').split(':').filter((file) => file !== '');
   const setsContext = (file: string): boolean =>
     statSync(file, { throwIfNoEntry: false })?.isFile() === true &&
-    /(?:^current-context|"current-context"): *["']?[^\s"']/m.test(readFileSync(file, 'utf8'));
+    /(?:^current-context|"current-context"): *["']?[^\s"']/m.test(readTextFile(file));
   return (files.length > 1 ? files.find(setsContext) : undefined) ?? files[0];
 }
 

@@ -9,6 +9,7 @@ import { Readable } from 'node:stream';
 // oxlint-disable-next-line flotilla/bounded-read -- it reads the user's own files
 import { buffer } from 'node:stream/consumers';
 import { OperatingError, errorMessageOf, sleep, systemClock } from '@flotilla/base';
+import { readTextFile } from '@flotilla/base/text-file';
 import { type FollowedState, type Project, type ServiceState, type WatchRule } from '@flotilla/compose/project';
 import { parseIgnoreRules } from '@flotilla/oci/build';
 import { watch } from 'chokidar';
@@ -117,7 +118,7 @@ function triggersOf(project: Project): readonly Trigger[] {
     const { context = project.directory, dockerfile = 'Dockerfile' } = build ?? {};
     const ignoreFile =
       build && [`${resolve(context, dockerfile)}.dockerignore`, join(context, '.dockerignore')].find(existsSync);
-    const dockerignore = ignoreFile ? readFileSync(ignoreFile, 'utf8').split('\n') : [];
+    const dockerignore = ignoreFile ? readTextFile(ignoreFile).split('\n') : [];
     return (develop?.watch ?? []).map((rule) => {
       const ignored = [matcher(context, dockerignore), matcher(rule.path, [...(rule.ignore ?? []), ...alwaysIgnored])];
       return {

@@ -1,5 +1,5 @@
 /** Formats values as YAML that can't control a terminal. */
-import { formatYaml } from '@flotilla/base/yaml';
+import { formatYaml } from '@flotilla/base/format-yaml';
 import { escapeControlCharacters } from './text-table.ts';
 
 export function yamlText(value: unknown): string {

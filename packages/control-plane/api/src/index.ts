@@ -492,3 +492,4 @@ export {
   serviceLabel,
   starvationAnnotation,
 } from './metadata-keys.ts';
+export { matchRegexPath, regexPathSteps } from './ingress/regex-paths.ts';

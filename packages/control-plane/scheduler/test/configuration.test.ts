@@ -38,7 +38,7 @@ t.test('the error for an invalid scheduler configuration lists every problem', a
   await writeFile(file, `${head}percentageOfNodesToScore: 20\nextenders: [{urlPrefix: x}]\nprofile: []\n`);
   await t.rejects(readConfiguration(file), {
     code: 'INVALID_OPTIONS',
-    message: /percentageOfNodesToScore must not be set.*extenders are not supported.*profile is not known here/,
+    message: /percentageOfNodesToScore must not be set.*extenders are not supported.*profile is not known here/s,
   });
   await writeFile(
     file,
@@ -59,7 +59,7 @@ t.test(
     const read = await configured(t, { clientConnection, enableProfiling: true, enableContentionProfiling: false });
     t.equal(read.kubeconfig, '/etc/scheduler.conf');
     await t.rejects(configured(t, { clientConnection: { qps: 'many' }, leaderElection: { resourceName: 'a/b' } }), {
-      message: /qps must be a number.*resourceName must be the name of a Lease/,
+      message: /qps must be a number.*resourceName must be the name of a Lease/s,
     });
   },
 );

@@ -3,4 +3,4 @@
  * the same keys and error messages.
  */
 export { checkStoreTimings, timingSchemas, apiServerFlagList } from './common-fields.ts';
-export { type ConfigDocument, parseConfigDocument } from './config-document.ts';
+export { parseConfigDocument } from './config-document.ts';

@@ -8,11 +8,12 @@ import {
   OperatingError,
   errorMessageOf,
   isRecord,
-  kubernetesYaml,
   recordsInList,
   stringOrEmpty,
 } from '@flotilla/base';
-import { type Document, parseAllDocuments } from 'yaml';
+import { decodeText } from '@flotilla/base/text-file';
+import { failInFile } from '@flotilla/base/config-file';
+import { parseYamlStream } from '@flotilla/base/parse-yaml';
 import { manifestFiles } from './manifest-files.ts';
 
 export interface Manifest {
@@ -35,7 +36,7 @@ export function readManifests(path: string): readonly Manifest[] {
 function readFile(file: string): readonly Manifest[] {
   let source: string;
   try {
-    source = readFileSync(file === '-' ? 0 : file, 'utf8');
+    source = decodeText(readFileSync(file === '-' ? 0 : file), file === '-' ? 'standard input' : file);
   } catch (error) {
     throw new OperatingError('MANIFEST_INVALID', `cannot read ${file}: ${errorMessageOf(error)}`, { cause: error });
   }
@@ -43,37 +44,21 @@ function readFile(file: string): readonly Manifest[] {
 }
 
 export function parseManifests(source: string, file: string): readonly Manifest[] {
-  const documents = parseAllDocuments(source, kubernetesYaml);
+  const fail = failInFile({ file, code: 'MANIFEST_INVALID' });
   const problems: string[] = [];
   const manifests: Manifest[] = [];
-  for (const document of Array.isArray(documents) ? documents : []) {
-    const broken = document.errors.map(({ message }) => `${file}: ${message.split('\n')[0] ?? message}`);
-    problems.push(...broken);
-    if (broken.length > 0) continue;
-    const value = valueOf(document, file);
-    if (value === null || value === undefined) continue;
+  for (const { value, line } of parseYamlStream(source, { fail, allowsRepeatedKeys: true })) {
+    if (value === null) continue;
     const objects = isRecord(value) && value['kind'] === 'List' ? recordsInList(value['items']) : [value];
     for (const object of objects) {
       const manifest = manifestOf(object);
-      if (typeof manifest === 'string') problems.push(`${file}: ${manifest}`);
+      if (typeof manifest === 'string') problems.push(`${file}:${line}: ${manifest}`);
       else manifests.push(manifest);
     }
   }
   if (problems.length > 0) throw new OperatingError('MANIFEST_INVALID', problems.join('\n'));
   if (manifests.length === 0) throw new OperatingError('MANIFEST_INVALID', `${file} holds no objects`);
   return manifests;
-}
-
-/**
- * Converts a YAML document to plain values. Some errors, such as an alias without an anchor, are detected only in this
- * step.
- */
-function valueOf(document: Document, file: string): unknown {
-  try {
-    return document.toJS();
-  } catch (cause) {
-    throw new OperatingError('MANIFEST_INVALID', `${file}: ${errorMessageOf(cause)}`, { cause });
-  }
 }
 
 function manifestOf(object: unknown): Manifest | string {

@@ -7,6 +7,7 @@ import { existsSync, readFileSync, renameSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { isRecord } from '@flotilla/base';
 import { parseKubeconfig } from '@flotilla/base/kubeconfig';
+import { readTextFile } from '@flotilla/base/text-file';
 import { type StateDirectory, makeDirectory, replaceFile } from './state-directory.ts';
 import { stateHome } from './state-home.ts';
 
@@ -25,7 +26,7 @@ export function adminKubeconfig({ kubeconfig, privateKubeconfig }: AdminKubeconf
 
 /** Returns the name of a kubeconfig's current context. It avoids the YAML parser, because most commands call it. */
 export function currentContextIn(file: string): string | undefined {
-  return /(?:^|[{,])\s*"?current-context"?: *["']?([^\s"']+)/m.exec(readFileSync(file, 'utf8'))?.[1];
+  return /(?:^|[{,])\s*"?current-context"?: *["']?([^\s"']+)/m.exec(readTextFile(file))?.[1];
 }
 
 /** Returns true if somebody has selected another context in the published kubeconfig. */
@@ -85,7 +86,7 @@ export async function saveForeignEntries(state: StateDirectory): Promise<string 
 /** Returns undefined if the file is missing or is not a YAML or JSON object. An empty file has no entries. */
 async function readConfig(file: string): Promise<Config | undefined> {
   if (!existsSync(file)) return undefined;
-  const [parsed] = await Promise.allSettled([parseKubeconfig(readFileSync(file, 'utf8'))]);
+  const [parsed] = await Promise.allSettled([parseKubeconfig(readTextFile(file))]);
   const config = parsed.status === 'fulfilled' ? (parsed.value ?? {}) : undefined;
   return isRecord(config) ? config : undefined;
 }

@@ -267,7 +267,7 @@ void t.test(
         await describeFailure(() => read(field, 'x')),
         `CONFIG_INVALID: --config ${file} is not a KubeletConfiguration of kubelet.config.k8s.io/v1beta1`,
       );
-    t.match(await describeFailure(() => readKubeletConfig('/none')), 'CONFIG_UNREADABLE: --config /none: ENOENT');
+    t.match(await describeFailure(() => readKubeletConfig('/none')), 'CONFIG_UNREADABLE: cannot read /none: ENOENT');
   },
 );
 

@@ -40,8 +40,8 @@ void t.test('readManifests names the file and gives one line for each problem', 
   const root = createDirectory(t, { alias: '*none', syntax: 'a: [1', two: 'apiVersion: v1\n---\n1' });
   for (const [name, expected] of [
     ['none', /^cannot read \S+none: ENOENT/],
-    ['alias', /^\S+alias: Unresolved alias/],
-    ['syntax', /^\S+syntax: .* at line 1, column 6:$/],
+    ['alias', /^\S+alias:1: unidentified alias/],
+    ['syntax', /^\S+syntax:1: unexpected end of the stream within a flow collection$/],
     ['two', /^\S+two: an object has no apiVersion or no kind\n\S+two: a document is not an object$/],
   ] as const)
     t.throws(() => readManifests(`${root}/${name}`), { code: 'MANIFEST_INVALID', message: expected });

@@ -1,10 +1,10 @@
 /**
  * Loads a local cluster's config from YAML. If it is invalid, all problems are reported with file name and line number.
  */
-import { readFileSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type Problem, checkDocument } from '@flotilla/base/schema';
+import { readTextFile } from '@flotilla/base/text-file';
 import { parseConfigDocument } from '@flotilla/cluster/config';
 import { type ClusterConfig, clusterConfigSchema } from './cluster-config.ts';
 import { validateConfig } from './validation.ts';
@@ -16,7 +16,7 @@ import { validateConfig } from './validation.ts';
 export function loadClusterConfig(file: string): ClusterConfig {
   let source: string;
   try {
-    source = readFileSync(file, 'utf8');
+    source = readTextFile(file);
   } catch (cause) {
     const message = `cannot read the cluster config ${file}: ${errorMessageOf(cause)}`;
     throw new OperatingError('CONFIG_UNREADABLE', message, { cause });

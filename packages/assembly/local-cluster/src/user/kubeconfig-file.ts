@@ -2,9 +2,12 @@
  * Edits a user's kubeconfig file. Edits preserve unrelated entries, unknown fields, comments, the file's mode and
  * owner, and any symlink to the file. A file that cannot be parsed is not modified.
  */
-import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, realpathSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { OperatingError } from '@flotilla/base';
+import { readTextFile } from '@flotilla/base/text-file';
+import { formatYaml } from '@flotilla/base/format-yaml';
+import { coreScalars, parseYaml } from '@flotilla/base/parse-yaml';
 import { replaceFile } from '@flotilla/cluster';
 import { type Document, type YAMLMap, YAMLSeq, isMap, isSeq, parseDocument, visit } from 'yaml';
 import { kubeconfigNames } from '../state/context-name.ts';
@@ -23,10 +26,9 @@ export function editKubeconfig<T>(file: string, edit: (document: Document) => T)
   mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
   return whileLocked(file, () => {
     const target = lstatSync(file, { throwIfNoEntry: false }) ? realpathSync(file) : file;
-    const source = existsSync(target) ? readFileSync(target, 'utf8') : '';
+    const source = existsSync(target) ? readTextFile(target) : '';
     const isJson = source.trimStart().startsWith('{');
-    // YAML's failsafe schema parses numbers as strings, so a password such as 0123 is written back unchanged.
-    const document: Document = parseDocument(source, isJson ? {} : { schema: 'failsafe', customTags: ['null'] });
+    const document = parseForEditing(source, { file, isJson });
     document.contents ??= document.createNode({ apiVersion: 'v1', kind: 'Config' });
     checkShape(document, file);
     const print = (): string =>
@@ -38,11 +40,35 @@ export function editKubeconfig<T>(file: string, edit: (document: Document) => T)
   });
 }
 
+/**
+ * Parses with the library that preserves comments. It is stricter than kubectl, so a file that only it rejects loses its
+ * comments, as every file does that kubectl edits.
+ */
+function parseForEditing(
+  source: string,
+  { file, isJson }: { readonly file: string; readonly isJson: boolean },
+): Document {
+  // YAML's failsafe schema parses numbers as strings, so a password such as 0123 is written back unchanged.
+  const parse = (text: string): Document =>
+    parseDocument(text, isJson ? {} : { schema: 'failsafe', customTags: ['null'] });
+  const document = parse(source);
+  if (document.errors.length === 0) return document;
+  const { value } = parseYaml(source, {
+    scalars: coreScalars,
+    allowsRepeatedKeys: true,
+    fail: (reason, { line }) => unchanged(file, `line ${line}: ${reason}`),
+  });
+  return parse(formatYaml(value));
+}
+
+function unchanged(file: string, problem: string): OperatingError {
+  return new OperatingError('INVALID_KUBECONFIG', `${file} is unchanged: ${problem}`);
+}
+
 function checkShape(document: Document, file: string): void {
   const hasList = (kind: EntryKind): boolean => isSeq(document.get(`${kind}s`) ?? new YAMLSeq());
   const fits = isMap(document.contents) && (document.get('kind') ?? 'Config') === 'Config' && kinds.every(hasList);
-  const problem = document.errors[0]?.message.split(':\n')[0] ?? (fits ? undefined : 'not a kubeconfig');
-  if (problem !== undefined) throw new OperatingError('INVALID_KUBECONFIG', `${file} is unchanged: ${problem}`);
+  if (!fits) throw unchanged(file, 'not a kubeconfig');
 }
 
 function save(file: string, content: string): void {

@@ -2,11 +2,12 @@
  * Validates the `apiServerFlags` of a machine's config with the API server's own option parser, without starting an API
  * server.
  */
-import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmdirSync, statSync } from 'node:fs';
+import { closeSync, existsSync, mkdtempSync, openSync, rmdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { apiServerOptionTable, apiServerOptions } from '@flotilla/cluster/apiserver';
 import { errorMessageOf, parseOptions } from '@flotilla/base';
 import type { Report } from '@flotilla/base/schema';
+import { readTextFile } from '@flotilla/base/text-file';
 import type { CheckedFlag } from './accepted-config.ts';
 import { resolveConfigPath } from './machine-config.ts';
 
@@ -72,7 +73,7 @@ function checkFlag(text: string): CheckedFlag {
  */
 export function readRegularFile(path: string): string {
   if (!statSync(path).isFile()) throw new Error(`${path} is not a regular file`);
-  return readFileSync(path, 'utf8');
+  return readTextFile(path);
 }
 
 /**

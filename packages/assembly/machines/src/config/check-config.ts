@@ -29,15 +29,12 @@ export async function checkMachineConfig(
   const { value: config, problems: ofFields } = checkDocument(machineConfigSchema, document.value);
   const problems: Problem[] = [...ofFields];
   const report = (path: Path, message: string): void => void problems.push({ path, message });
-  const refuseProblems = (): void => {
-    if (problems.length > 0) throw new OperatingError('CONFIG_INVALID', document.describe(problems).join('\n'));
-  };
-  refuseProblems();
+  document.refuse(problems);
   validateMachineConfig(config, report);
   // The flags are not checked on a worker, which may have a copy of the servers' config without the files that it
   // refers to.
   const flags = role === 'server' ? await checkApiServerFlags(config.apiServerFlags, report) : [];
-  refuseProblems();
+  document.refuse(problems);
   const unused = role === 'worker' ? serverKeys.filter((path) => valueAt(document.value, path) !== undefined) : [];
   const warnings = document.describe(unused.map((path) => ({ path, message: 'has no effect on a worker' })));
   return { fields: isRecord(document.value) ? document.value : {}, config, flags, warnings };

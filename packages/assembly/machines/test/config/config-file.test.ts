@@ -49,7 +49,7 @@ t.test("checkMachineConfig reports each problem in a machine's config with its l
   const { directory, check } = createConfigDirectory(t);
   const flags = (...all: readonly string[]): string => `apiServerFlags: [${all.map((one) => `"${one}"`).join()}]`;
   const cases = [
-    ['[', /^c: Flow sequence/],
+    ['[', /^c:1: unexpected end of the stream/],
     ['- a', /^c:1: the config must be a mapping with apiServerFlags, /],
     ['\nmaxPods: 3', /^c:2: maxPods is not known here; known are apiServerFlags, .*kubelet/],
     [
@@ -92,7 +92,7 @@ t.test("checkMachineConfig reports each problem in a machine's config with its l
     [flags('--oidc-ca-file=/dev/zero'), /\/dev\/zero is not a regular file$/],
     [flags('--audit-policy-file=@/policy'), /--audit-policy-file needs --audit-log-path$/],
     [flags('--audit-log-path=@/log'), /nothing is audited without --audit-policy-file$/],
-    [flags('--audit-policy-file=@/broken', '--audit-log-path=-'), /can't be used: broken: apiVersion is missing/],
+    [flags('--audit-policy-file=@/broken', '--audit-log-path=-'), /can't be used: broken:1: apiVersion is missing/],
     [
       flags('--audit-policy-file=@/policy', '--audit-log-path=@/policy/log'),
       /apiServerFlags\[1\] can't be used: ENOTDIR/,

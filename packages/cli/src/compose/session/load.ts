@@ -1,6 +1,7 @@
 /** Loads the compose project that the flags of `flotilla compose` select. */
 // oxlint-disable-next-line flotilla/bounded-read -- it reads the user's own input
-import { text } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
+import { decodeText } from '@flotilla/base/text-file';
 import { type LoadChecks, type Project, loadProject } from '@flotilla/compose/project';
 
 export interface ProjectFlags {
@@ -37,7 +38,7 @@ export async function loadInvokedProject(
     cwd: process.cwd(),
     env,
     files: flags.file,
-    stdin: flags.file?.includes('-') ? await text(process.stdin) : undefined,
+    stdin: flags.file?.includes('-') ? decodeText(await buffer(process.stdin), 'standard input') : undefined,
     envFiles: flags.envFile,
     name: flags.projectName,
     directory: flags.projectDirectory,

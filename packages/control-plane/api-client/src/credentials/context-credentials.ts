@@ -1,10 +1,10 @@
 /** Turns a context of the user's own kubeconfig into client options, by kubectl's rules. */
-import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Clock, type JsonObject, isRecord, recordsInList, stringOrEmpty } from '@flotilla/base';
 import { type Environment, proxyFor } from '@flotilla/base/http-proxy';
 import { type KubeconfigContext, type KubeconfigEntry, readInlineOrFile } from '@flotilla/base/kubeconfig';
 import { machineCas } from '@flotilla/base/machine-cas';
+import { readTextFile } from '@flotilla/base/text-file';
 import type { ApiClientOptions } from '../client/client.ts';
 import type { BearerToken, RestOnlyOptions } from '../transport/transport.ts';
 import { startExecPlugin } from './exec-plugin.ts';
@@ -59,7 +59,7 @@ export async function contextCredentials(
 function findToken({ fields, directory }: KubeconfigEntry, clock: Clock): BearerToken | undefined {
   const { token, tokenFile, 'auth-provider': provider } = fields;
   if (stringOrEmpty(tokenFile) !== '')
-    return cacheToken(() => readFileSync(resolve(directory, stringOrEmpty(tokenFile)), 'utf8'), clock);
+    return cacheToken(() => readTextFile(resolve(directory, stringOrEmpty(tokenFile))), clock);
   if (stringOrEmpty(token) !== '' || !isRecord(provider)) return stringOrEmpty(token) || undefined;
   // The ID token is not refreshed, because that would use up the refresh token in the user's file.
   const idToken = provider['name'] === 'oidc' && isRecord(provider['config']) && provider['config']['id-token'];

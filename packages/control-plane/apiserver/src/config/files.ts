@@ -1,9 +1,10 @@
 /** Reads the files that flags refer to. Configuration files are YAML or JSON, and are validated against a schema. */
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type Schema, checkDocument, pathText } from '@flotilla/base/schema';
-import { parse } from 'yaml';
+import { decodeText } from '@flotilla/base/text-file';
 
 /**
  * Reads a YAML or JSON configuration file and validates it against a schema.
@@ -11,18 +12,16 @@ import { parse } from 'yaml';
  *   invalid.
  */
 export async function readConfiguration<T>(path: string, schema: Schema<T>): Promise<T> {
-  let document: unknown;
-  try {
-    document = parse(await readFile(path, 'utf8'));
-  } catch (error) {
+  if (!existsSync(path))
     throw invalidConfiguration(
       path,
-      errorCodeOf(error) === 'ENOENT'
-        ? `there is no file ${resolve(path)}: create it, or remove the flag that refers to it`
-        : errorMessageOf(error),
+      `there is no file ${resolve(path)}: create it, or remove the flag that refers to it`,
     );
-  }
-  return checkedConfiguration(path, document, schema);
+  const { checkConfig, readConfig } = await import('@flotilla/base/config-file');
+  const config = readConfig({ file: path, code: 'INVALID_OPTIONS' });
+  const { value, problems } = checkConfig(config, schema);
+  config.refuse(problems);
+  return value;
 }
 
 /**
@@ -56,7 +55,7 @@ export function flagFiles(): FlagFiles {
     async read(flag, path) {
       if (path === undefined) return undefined;
       try {
-        return await readFile(path, 'utf8');
+        return decodeText(await readFile(path), path);
       } catch (error) {
         problems.push(`--${flag}: ${errorMessageOf(error)}`);
         return undefined;

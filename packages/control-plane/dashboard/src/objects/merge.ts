@@ -1,5 +1,6 @@
 /** Edits the text of a draft on the user's behalf, and leaves all else in it as it was typed. */
-import { formatYaml, formatYamlDocument } from '@flotilla/base/yaml';
+import { formatYaml, formatYamlDocument } from '@flotilla/base/format-yaml';
+import { parseYaml } from '@flotilla/base/parse-yaml';
 import { type Document, isMap, isScalar, parseDocument } from 'yaml';
 
 type Path = readonly (string | number)[];
@@ -62,7 +63,7 @@ export function mergeChanges(text: string, { base, current }: Record<'base' | 'c
     for (const key of Object.keys({ ...before, ...theirs }))
       merge([...path, Array.isArray(own) ? Number(key) : key], before[key], theirs[key], own[key]);
   };
-  merge([], base, current, parseDocument(text, { version: '1.1' }).toJS());
+  merge([], base, current, parseYaml(text).value);
   // Without the marker, the API server would mistake a flow-style map for JSON.
   return { text: formatYamlDocument(document).replace(/^(?=\{)/, '---\n'), conflicts };
 }

@@ -60,10 +60,9 @@ export async function checkManifests(manifests: readonly Manifest[], target: Tar
  * duplicate, because it would generate a new name.
  */
 function takeGenerated(generated: Outcome[], manifest: Manifest, target: Target): Outcome | undefined {
-  const contentOf = ({ yaml }: Manifest): string => yaml.replace(/^---/, '').trim();
   const index = generated.findIndex(
     (one) =>
-      contentOf(one.manifest) === contentOf(manifest) &&
+      one.manifest.yaml === manifest.yaml &&
       [undefined, manifest.namespace ?? target.namespace].includes(one.namespace),
   );
   const [found] = index < 0 ? [] : generated.splice(index, 1);
@@ -164,8 +163,7 @@ export const outcomeHealth = ({ state, message }: Outcome): Health => ({ ...look
 
 /** Returns true if one of the attempts has created each object. Otherwise its text is not in the cluster. */
 export function isAllCreated(outcomes: readonly Outcome[], attempts: readonly Outcome[]): boolean {
-  const keyOf = ({ manifest, namespace }: Outcome): string =>
-    `${namespace} ${manifest.yaml.replace(/^---/, '').trim()}`;
+  const keyOf = ({ manifest, namespace }: Outcome): string => `${namespace} ${manifest.yaml}`;
   const created = new Set(attempts.filter(({ state }) => state === 'created').map(keyOf));
   return outcomes.every((outcome) => created.has(keyOf(outcome)));
 }

@@ -3,7 +3,7 @@
  * overwriting what others have changed in the meantime.
  */
 import type { KubeObject } from '@flotilla/api';
-import { formatYaml as formatValue } from '@flotilla/base/yaml';
+import { formatYaml as formatValue } from '@flotilla/base/format-yaml';
 import { qualifiedKindName } from '../objects/kinds.ts';
 import { mergeChanges, readVersion, withVersion } from '../objects/merge.ts';
 import { findServedResource } from './discovery.ts';

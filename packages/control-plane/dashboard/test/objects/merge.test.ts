@@ -1,5 +1,5 @@
 /** Tests the edits that the dashboard makes to the text of a draft. */
-import { formatYaml } from '@flotilla/base/yaml';
+import { formatYaml } from '@flotilla/base/format-yaml';
 import t from 'tap';
 import { parse } from 'yaml';
 import { mergeChanges, readVersion, withVersion } from '../../dist/objects/merge.js';

@@ -23,15 +23,15 @@ function parse(...documents: readonly string[]): readonly Manifest[] {
 }
 
 void t.test(
-  'parseManifests splits text into YAML documents and List items, and keeps their values exactly as typed',
+  'parseManifests splits text into YAML documents and List items, and reads their values as kubectl does',
   async (t) => {
     const secret = 'apiVersion: v1\nkind: Secret\nmetadata:\n  generateName: a-\n  namespace: shop\nmode: 0644\n';
     const list = 'kind: List\nitems:\n- apiVersion: v1\n  kind: Pod\n  values: [0644, yes, "no", 1e3]';
     const json = '{"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}}';
     const [first, item, last, ...others] = parse('# only a comment', secret, '', list, json);
-    t.match(first, { kind: 'Secret', name: 'a-', namespace: 'shop', yaml: secret });
-    t.match(item, { kind: 'Pod', yaml: 'values: [ 0644, yes, "no", 1e3 ]' });
-    t.match(last, { apiVersion: 'apps/v1', name: 'web', yaml: json });
+    t.match(first, { kind: 'Secret', name: 'a-', namespace: 'shop', yaml: '"mode":420' });
+    t.match(item, { kind: 'Pod', yaml: '"values":[420,true,"no",1000]' });
+    t.match(last, { apiVersion: 'apps/v1', name: 'web', yaml: json.replaceAll(' ', '') });
     t.strictSame([others, parse('')], [[], []]);
   },
 );
@@ -40,14 +40,10 @@ void t.test(
   'parseManifests explains the problem with invalid YAML or with a document that is not a valid object',
   async (t) => {
     const cases = [
-      ['a: 1\n---\nb: 1\nb: 2', 'This is not valid YAML: Map keys must be unique at line 4, column 1'],
+      ['a: 1\n---\nb: 1\nb: 2', 'This is not valid YAML: line 4: key "b" already set in map'],
       [`${yamlOf('Pod', 'a')}\n---\nkind: Pod`, 'Object 2 needs an apiVersion and a kind.'],
       ['hello', 'Object 1 needs an apiVersion and a kind.'],
       [yamlOf('Pod', 'a', '', '../v1'), 'Object 1 has the invalid apiVersion "../v1".'],
-      [
-        `kind: List\nitems: [${yamlOf('Pod', '&name a')}, ${yamlOf('Pod', '*name ')}]`,
-        'Object 2 refers to an anchor outside of itself.',
-      ],
     ] as const;
     for (const [text, problem] of cases) t.strictSame(parseManifests(text), { problem });
   },

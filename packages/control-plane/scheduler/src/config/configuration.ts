@@ -3,26 +3,21 @@
  * would affect scheduling decisions must have the value at which it has no effect. Any other value is an error whose
  * message says what to do. Fields that only tune the kube-scheduler process are validated and then ignored.
  */
-import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { OperatingError, errorMessageOf } from '@flotilla/base';
 import {
   type Schema,
   anyNumber,
   anyText,
   anything,
   boolean,
-  checkDocument,
   converted,
   integer,
   list,
   mapping,
   optional,
-  pathText,
   text,
 } from '@flotilla/base/schema';
 import * as v from 'valibot';
-import { parse } from 'yaml';
 
 /** A plugin that is enabled at an extension point, with its optional score weight. */
 export interface EnabledPlugin {
@@ -162,13 +157,9 @@ const schema = mapping({
  * @throws OperatingError `INVALID_OPTIONS`, listing every problem
  */
 export async function readConfiguration(path: string): Promise<SchedulerConfiguration> {
-  let document: unknown;
-  try {
-    document = parse(await readFile(path, 'utf8'));
-  } catch (error) {
-    throw new OperatingError('INVALID_OPTIONS', `${path}: ${errorMessageOf(error)}`);
-  }
-  const { value: read, problems: fieldProblems } = checkDocument(schema, document);
+  const { checkConfig, readConfig } = await import('@flotilla/base/config-file');
+  const config = readConfig({ file: path, code: 'INVALID_OPTIONS' });
+  const { value: read, problems: fieldProblems } = checkConfig(config, schema);
   const problems = [...fieldProblems];
   const isValid = (field: keyof typeof read): boolean =>
     fieldProblems.every(({ path: [key = field] }) => key !== field);
@@ -179,10 +170,7 @@ export async function readConfiguration(path: string): Promise<SchedulerConfigur
   if (hasBackoffs && read.podMaxBackoffSeconds < read.podInitialBackoffSeconds) {
     problems.push({ path: ['podMaxBackoffSeconds'], message: 'must not be less than podInitialBackoffSeconds' });
   }
-  if (problems.length > 0) {
-    const texts = problems.map((problem) => `${pathText(problem.path)} ${problem.message}`);
-    throw new OperatingError('INVALID_OPTIONS', `${path}: ${texts.join('; ')}`);
-  }
+  config.refuse(problems);
   const { profiles, podInitialBackoffSeconds, podMaxBackoffSeconds, leaderElection, clientConnection } = read;
   return {
     profiles,

@@ -3,11 +3,11 @@
  * The environment variables, device nodes and bind mounts of a spec can be expressed in CRI. A device that needs
  * anything else, such as a hook, is rejected.
  */
-import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { OperatingError, errorMessageOf, isRecord } from '@flotilla/base';
 import type { Device, Mount } from '@flotilla/cri';
-import { parse } from 'yaml';
+import { readConfig } from '@flotilla/base/config-file';
 import { type ContainerEdits, mergeEdits, noEdits } from './container-edits.ts';
 
 /**
@@ -53,9 +53,9 @@ function readSpecs(directories: readonly string[]): Specs {
   const problems: string[] = [];
   const specs = files.flatMap((file) => {
     try {
-      return recordsIn([parse(readFileSync(file, 'utf8'))]);
+      return recordsIn([readConfig({ file, code: 'CDI_INVALID' }).value]);
     } catch (error) {
-      problems.push(`${file} can't be read: ${errorMessageOf(error).split('\n')[0]}`);
+      problems.push(errorMessageOf(error));
       return [];
     }
   });

@@ -4,11 +4,12 @@
  * terminates the pod.
  */
 import { createHash } from 'node:crypto';
-import { existsSync, readFileSync, readdirSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { parse } from 'yaml';
+import { parseYaml } from '@flotilla/base/parse-yaml';
 import { decodeObject, pods, timestamp, type Pod, mirrorPodAnnotation, withAppArmorFields } from '@flotilla/api';
 import { errorMessageOf, sleep, type Clock, type Logger } from '@flotilla/base';
+import { readTextFile } from '@flotilla/base/text-file';
 import { watchDirectory } from '@flotilla/cri';
 import { sourceAnnotation } from '../pod/pod-source.ts';
 
@@ -45,7 +46,7 @@ export async function followStaticPods(options: StaticPodsOptions, signal: Abort
     for (const name of names) {
       const before = known.get(name);
       try {
-        const text = readFileSync(join(directory, name), 'utf8');
+        const text = readTextFile(join(directory, name));
         if (text === before?.text) continue;
         known.set(name, { text, pod: before?.pod });
         known.set(name, { text, pod: readStaticPod(text, options) });
@@ -67,7 +68,7 @@ export async function followStaticPods(options: StaticPodsOptions, signal: Abort
  * @throws ApiError or Error if the manifest is invalid
  */
 export function readStaticPod(text: string, { nodeName, clock }: Pick<StaticPodsOptions, 'nodeName' | 'clock'>): Pod {
-  const { object } = decodeObject(pods, parse(text));
+  const { object } = decodeObject(pods, parseYaml(text, { allowsRepeatedKeys: true }).value);
   const hash = createHash('sha256').update(nodeName).update(text).digest('hex').slice(0, 32);
   const { metadata, spec } = pods.resource.defaults(pods.resource.strategy.dropDisabledFields?.(object) ?? object);
   const pod: Pod = {

@@ -3,9 +3,10 @@
  * of ADD, so that DEL receives both even after a kubelet restart. Host ports are not passed to the plugins, because the
  * Service proxy implements them.
  */
-import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { type Logger, OperatingError, endAfter, ipFamilyOf, isRecord, errorMessageOf } from '@flotilla/base';
+import { readTextFile } from '@flotilla/base/text-file';
 import type { PodSandboxMetadata } from '@flotilla/cri';
 import { readJson, writeJson } from '@flotilla/linux';
 import { runTool } from './run-tool.ts';
@@ -129,7 +130,7 @@ function readNetwork(directory: string): Network {
   const file = cniConfigFile(directory);
   if (file === undefined) throw failure(`there is no CNI configuration in ${directory}`);
   try {
-    const config: unknown = JSON.parse(readFileSync(file, 'utf8'));
+    const config: unknown = JSON.parse(readTextFile(file));
     if (!isRecord(config)) throw failure('it is not a JSON object');
     const plugins: readonly unknown[] = Array.isArray(config['plugins']) ? config['plugins'] : [config];
     if (!plugins.every(isPlugin)) throw failure('each plugin needs a "type"');

@@ -12,7 +12,7 @@ import {
   compileLabelSelector,
 } from '@flotilla/api';
 import { type JsonObject, isRecord, errorMessageOf } from '@flotilla/base';
-import { formatYaml } from '@flotilla/base/yaml';
+import { formatYaml } from '@flotilla/base/format-yaml';
 import { toFeed, isChart } from '../kinds/feed.ts';
 import { type HelmChart, type Override, type OverrideSet, byAge } from '../kinds/objects.ts';
 import { parseYaml } from '../kinds/yaml.ts';

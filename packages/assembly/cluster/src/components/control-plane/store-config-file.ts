@@ -3,9 +3,10 @@
  * flag names, except that the TLS settings are grouped in sections. As in etcd, the file replaces all other flags and
  * the environment.
  */
-import { readFileSync } from 'node:fs';
 import { OperatingError, type OptionTable, isRecord, errorMessageOf } from '@flotilla/base';
-import { parseDocument } from 'yaml';
+import { parseConfig } from '@flotilla/base/config-file';
+import type { Path, Problem } from '@flotilla/base/schema';
+import { readTextFile } from '@flotilla/base/text-file';
 
 type Section = Readonly<Record<string, string>>;
 
@@ -68,35 +69,37 @@ const retired = new Set([
 
 /** Converts a config file to flags. @throws OperatingError `CONFIG_UNREADABLE` or `CONFIG_INVALID`, listing every problem. */
 export function flagsOfConfigFile(file: string, table: OptionTable): readonly string[] {
-  const document = parseDocument(contentOf(file));
-  const problems = document.errors.map(({ message }) => message.split('\n')[0] ?? message);
-  const config: unknown = problems.length > 0 ? {} : document.toJS();
+  const config = parseConfig(contentOf(file), { file, code: 'CONFIG_INVALID' });
+  const problems: Problem[] = [];
   const flags: string[] = [];
-  const read = (section: string, values: unknown): void => {
-    if (!isRecord(values)) return void problems.push(`${section || 'the file'} is not a mapping of keys to values`);
+  const read = (section: Path, values: unknown): void => {
+    if (!isRecord(values)) return void problems.push({ path: section, message: 'is not a mapping of keys to values' });
     for (const [key, value] of Object.entries(values)) {
-      const path = section === '' ? key : `${section}.${key}`;
-      if (value === null || (section === '' && retired.has(key))) continue;
-      if (path in sections) {
+      const path = [...section, key];
+      if (value === null || (section.length === 0 && retired.has(key))) continue;
+      if (Object.hasOwn(sections, path.join('.'))) {
         read(path, value);
         continue;
       }
-      const flag = section === '' ? key : sections[section]?.[key];
+      const flag = section.length === 0 ? key : sections[section.join('.')]?.[key];
       const option = flag === undefined ? undefined : table[flag];
-      const text = toFlagValue(value, { isDuration: option?.placeholder === 'DURATION' });
-      if (!option) problems.push(`unknown key ${path}`);
-      else if (text === undefined) problems.push(`${path} is not a single value`);
+      const isDuration = option?.placeholder === 'DURATION';
+      // A name such as `no` or `007` stays as it is written.
+      const written = option?.kind === 'string' && !isDuration ? config.textAt(path) : undefined;
+      const text = written ?? toFlagValue(value, { isDuration });
+      if (!option) problems.push({ path, message: 'is an unknown key' });
+      else if (text === undefined) problems.push({ path, message: 'is not a single value' });
       else flags.push(`--${flag}=${text}`);
     }
   };
-  read('', config ?? {});
-  if (problems.length === 0) return flags;
-  throw new OperatingError('CONFIG_INVALID', problems.map((problem) => `${file}: ${problem}`).join('\n'));
+  read([], config.value);
+  config.refuse(problems);
+  return flags;
 }
 
 function contentOf(file: string): string {
   try {
-    return readFileSync(file, 'utf8');
+    return readTextFile(file);
   } catch (error) {
     const text = `can't read the configuration ${file}: ${errorMessageOf(error)}`;
     throw new OperatingError('CONFIG_UNREADABLE', text, { cause: error });

@@ -3,11 +3,10 @@
  * converts it to flags.
  */
 import { createSocket } from 'node:dgram';
-import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
+import { OperatingError, isRecord } from '@flotilla/base';
 import type { kubeletOptions } from '@flotilla/kubelet';
-import { parse } from 'yaml';
+import { readConfig } from '@flotilla/base/config-file';
 
 const flagsOfFields: ReadonlyMap<string, keyof typeof kubeletOptions> = new Map([
   ['address', 'address'],
@@ -138,12 +137,7 @@ function toFlagValue(field: string, value: unknown): string {
 }
 
 function fieldsIn(file: string): Readonly<Record<string, unknown>> {
-  let config: unknown;
-  try {
-    config = parse(readFileSync(file, 'utf8'));
-  } catch (error) {
-    throw new OperatingError('CONFIG_UNREADABLE', `--config ${file}: ${errorMessageOf(error)}`, { cause: error });
-  }
+  const config = readConfig({ file, code: 'CONFIG_UNREADABLE' }).value;
   const { apiVersion, kind, ...fields } = isRecord(config) ? config : {};
   if (apiVersion === 'kubelet.config.k8s.io/v1beta1' && kind === 'KubeletConfiguration') return fields;
   throw new OperatingError(
