@@ -105,9 +105,14 @@ export function createExchanger(transport: Transport, settings: RegistrySettings
         ? lasting(basicAuthorization(auth))
         : undefined;
     const [url, monotonicMs, wallMs] = [new URL(wanted.url), clock.monotonicMs(), clock.wallMs()];
-    const response = await followRedirects(url, (at) =>
-      send(at, sharesCredentials(url, at) ? wanted : { headers: {} }, exchange),
-    );
+    const response = await followRedirects(url, (at) => {
+      if (sharesCredentials(url, at)) return send(at, wanted, exchange);
+      // Another host is asked anonymously. The scope of a POST was in its body, next to the credential.
+      const parameters = new Map(bearer.parameters).set('realm', at.href);
+      const anonymous =
+        wanted.body && tokenRequest({ ...bearer, parameters }, { scope: scopeOf(exchange), auth: undefined });
+      return send(anonymous ? new URL(anonymous.url) : at, { headers: {} }, exchange);
+    });
     const { token, lifetimeMs } = await readToken(response, url, exchange);
     const usableMs = Math.max(lifetimeMs - expiryMarginMs, lifetimeMs / 2);
     // The monotonic clock stands still while a laptop sleeps, and the wall clock can be set back.

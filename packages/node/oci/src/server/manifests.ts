@@ -5,7 +5,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import type { Clock } from '@flotilla/base';
 import { parseImageConfig } from '../format/image-config.ts';
-import { type ImageName, formatImageName } from '../format/image-name.ts';
+import { type ImageName, formatImageName, pinsImage } from '../format/image-name.ts';
 import {
   type ImageIndex,
   type Manifest,
@@ -86,5 +86,8 @@ function imageOfIndex(store: ImageStore, name: ImageName, index: ImageIndex): Im
 
 function recordOf(store: ImageStore, name: ImageName): ImageRecord | undefined {
   const text = formatImageName(name);
-  return store.list().find((record) => record.name === text);
+  const records = store.list();
+  // Clients resolve a tag and then ask for its digest, but a load or a build records only the tag.
+  const isPinned = (record: ImageRecord): boolean => pinsImage(text, { ...record, digest: record.manifest });
+  return records.find((record) => record.name === text) ?? records.find(isPinned);
 }

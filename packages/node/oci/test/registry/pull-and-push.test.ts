@@ -399,10 +399,13 @@ t.test(
     const { ca, server, client } = await testCertificates();
     const start = (blobs: readonly Buffer[]) => startRegistry(t, blobs, { ...server, ca, requestCert: true });
     const [empty, full] = [await start([]), await start(image.blobs)];
-    const { library, clock } = openLibrary(t);
+    const { clock } = openLibrary(t);
     const servers = { addresses: ['127.0.0.1:1', empty.host, full.host], tls: { ca, ...client } };
     const pull = (addresses: readonly string[], given = signal) =>
-      library.pull('app:1', { shared: { digest: image.digest, servers: { ...servers, addresses } }, signal: given });
+      openLibrary(t).library.pull('app:1', {
+        shared: { digest: image.digest, servers: { ...servers, addresses } },
+        signal: given,
+      });
     t.equal(await pull(servers.addresses), image.id);
     t.equal(full.requests[0]?.url, `/flotilla/images/library/app/manifests/${image.digest}`);
     const failure = `${empty.host}: docker.io/library/app: not found`;

@@ -128,7 +128,10 @@ t.test(
         `INVALID_OPTIONS: ${problems.map((one) => `${path}:1: ${one}`).join('\n')}`,
       );
     }
-    t.throws(() => readRegistrySettings('/absent'), { code: 'INVALID_OPTIONS', message: /^\/absent: ENOENT/ });
+    t.throws(() => readRegistrySettings('/absent'), {
+      code: 'INVALID_OPTIONS',
+      message: /^cannot read \/absent: ENOENT/,
+    });
   },
 );
 
