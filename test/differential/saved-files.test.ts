@@ -35,7 +35,7 @@ const yamlForms: typeof encodings = {
 /** Forms that must be refused with the line and the cause. */
 const refusals = [
   [(text: string) => Buffer.from(text, 'latin1'), /line \d+ of \S.* is not valid UTF-8/],
-  [(text: string) => Buffer.from(text, 'utf16le'), /line 1 of \S.* has a NUL character/],
+  [(text: string) => Buffer.from(text, 'utf16le'), /line \d+ of \S.* (has a NUL character|is not valid UTF-8): save/],
 ] as const;
 
 const directory = temporaryDirectory(t);

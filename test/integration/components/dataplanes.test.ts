@@ -296,7 +296,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       }
     },
     async 'a UDP client with a fixed source port is moved to another endpoint when its endpoint is removed'(
-      t,
+      _,
       { node },
     ) {
       const spec = { clusterIP: '10.96.1.13', ports: [{ port: 53, protocol: 'UDP' }] };
@@ -308,7 +308,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       }
     },
     async 'a UDP client that started sending before the Service existed reaches the Service once it is created'(
-      t,
+      _,
       { node, outside },
     ) {
       const early = { transport: 'UDP', host: externalAddress, port: 54, clientPort: 5_354 } as const;

@@ -26,11 +26,12 @@ items:
 });
 
 void t.test('parseManifests reports all problems of a file in one error, and rejects a file without objects', (t) => {
-  const source = 'kind: Pod\n---\napiVersion: v1\nkind: Pod\n---\njust text\n---\na: [1\n';
+  const source = 'kind: Pod\n---\napiVersion: v1\nkind: Pod\n---\njust text\n';
   t.throws(() => parseManifests(source, 'm.yaml'), {
     code: 'MANIFEST_INVALID',
-    message: /no apiVersion or no kind[^]*a Pod has no metadata\.name[^]*is not an object[^]*m\.yaml: /,
+    message: /no apiVersion or no kind[^]*a Pod has no metadata\.name[^]*is not an object/,
   });
+  t.throws(() => parseManifests(`${source}---\na: [1\n`, 'm.yaml'), { message: /^m\.yaml:8: unexpected end/ });
   t.throws(() => parseManifests('# empty\n', 'm.yaml'), { code: 'MANIFEST_INVALID', message: /holds no objects/ });
   t.end();
 });

@@ -63,7 +63,7 @@ t.test('flagsOfConfigFile reports all problems of an invalid config file in one 
   const directory = t.testdir();
   const told = {
     code: 'CONFIG_INVALID',
-    message: /unknown key nme\n.*unknown key client-transport-security.cert\n.*name is no/,
+    message: /:1: nme is an unknown key\n.*:2: client-transport-security.cert is an unknown key\n.*:3: name is no/,
   };
   t.throws(() => read(directory, 'nme: m1\nclient-transport-security: { cert: a }\nname: { a: 1 }\n'), told);
   t.throws(() => read(directory, 'name: "m1'), { code: 'CONFIG_INVALID' });

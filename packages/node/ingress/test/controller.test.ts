@@ -387,6 +387,8 @@ t.test('a pod gets the path that rewrite-target makes, with the query of the req
   const paths = [{ path: '/api(/|$)(.*)', pathType: 'ImplementationSpecific' as const, backend }];
   const annotations = { 'nginx.ingress.kubernetes.io/rewrite-target': '/v1/$2' };
   await client.resource(ingresses).create({
+    apiVersion: 'networking.k8s.io/v1',
+    kind: 'Ingress',
     metadata: { name: 'api', namespace: 'shop', annotations },
     spec: { ingressClassName: 'ours', rules: [{ host: 'shop.example', http: { paths } }] },
   });
@@ -394,5 +396,5 @@ t.test('a pod gets the path that rewrite-target makes, with the query of the req
   await until(() => get('/api/users?page=2'), { equals: 'pod GET http://shop.example/v1/users?page=2 ' });
   t.equal(await get('/API'), 'pod GET http://shop.example/v1/ ');
   t.equal(await get('/apiary'), 'pod GET http://shop.example/apiary ', 'the default backend gets the other paths');
-  t.match(await get('/api/%2e%2e/admin'), 'malformed');
+  t.match(await get('/api/..%2fadmin'), 'malformed');
 });

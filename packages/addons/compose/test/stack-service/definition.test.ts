@@ -14,6 +14,7 @@ const task: Required<Task> = {
   image: 'i',
   pullPolicy: 'Always',
   pullSecrets: ['a'],
+  volumesFrom: [{ service: 's', readOnly: true }],
   entrypoint: ['a'],
   command: ['b'],
   environment: { A: '1' },
@@ -140,6 +141,7 @@ await t.test(
       lacksHealthcheck: true,
       slotRemovals: { 2: 1 },
       imageVolumes: ['/a'],
+      inheritedVolumes: [{ target: '/a', claim: 'c', readOnly: true }],
       anonymousVolumes: [{ volumesId: 'v', slot: '1', target: '/a', claim: 'c', isNamed: true }],
     };
     const stored = await resource.updateStatus({ ...(await create('x'.repeat(40), full)), status });

@@ -42,7 +42,7 @@ void t.test('readManifests names the file and gives one line for each problem', 
     ['none', /^cannot read \S+none: ENOENT/],
     ['alias', /^\S+alias:1: unidentified alias/],
     ['syntax', /^\S+syntax:1: unexpected end of the stream within a flow collection$/],
-    ['two', /^\S+two: an object has no apiVersion or no kind\n\S+two: a document is not an object$/],
+    ['two', /^\S+two:1: an object has no apiVersion or no kind\n\S+two:3: a document is not an object$/],
   ] as const)
     t.throws(() => readManifests(`${root}/${name}`), { code: 'MANIFEST_INVALID', message: expected });
 });
@@ -122,7 +122,7 @@ void t.test('followManifestFolder reports unreadable files in one line, and appl
   createFiles(folder, { 'a.yaml': '1\n---\n2', 'c.yaml': manifestText('c') });
   symlinkSync('none', `${folder}/b.yaml`);
   t.strictSame(await poll(), ['default/pods/c', 'applied ./c.yaml']);
-  t.strictSame(await poll(), [`problem: ${folder}/a.yaml: a document is not an object (and 1 more)`]);
+  t.strictSame(await poll(), [`problem: ${folder}/a.yaml:1: a document is not an object (and 1 more)`]);
 });
 
 void t.test("followManifestFolder records a file's server and time only if the server has a name", async (t) => {

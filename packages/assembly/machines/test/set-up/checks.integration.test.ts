@@ -163,20 +163,16 @@ t.test(
   },
 );
 
-t.test(
-  'cniPluginsProblem requires the three CNI plugins that containerd needs to be in one directory',
-  onOwnSystem,
-  async (t) => {
-    sh('for place in /opt /usr/lib/cni /usr/libexec/cni; do [ ! -d $place ] || mount -t tmpfs none $place; done');
-    createFiles('/opt/cni/bin', { ptp: '', loopback: '' });
-    t.equal(
-      cniPluginsProblem(),
-      'containerd needs the CNI plugins ptp, host-local, loopback in one of /opt/cni/bin, /usr/lib/cni, /usr/libexec/cni: install the package containernetworking-plugins',
-    );
-    createFiles('/opt/cni/bin', { 'host-local': '' });
-    t.equal(cniPluginsProblem(), undefined);
-  },
-);
+t.test('cniPluginsProblem requires the three CNI plugins that containerd needs', onOwnSystem, async (t) => {
+  sh('for place in /opt /usr/lib/cni /usr/libexec/cni; do [ ! -d $place ] || mount -t tmpfs none $place; done');
+  createFiles('/opt/cni/bin', { ptp: '', loopback: '' });
+  t.equal(
+    cniPluginsProblem([]),
+    'containerd needs the CNI plugins ptp, host-local, loopback in /opt/cni/bin or /usr/lib/cni or /usr/libexec/cni: install the package containernetworking-plugins',
+  );
+  createFiles('/opt/cni/bin', { 'host-local': '' });
+  t.equal(cniPluginsProblem([]), undefined);
+});
 
 t.test('an interrupted init rolls back all of its changes', onOwnSystem, async (t) => {
   const [context, interrupt] = [contextAt('/var/lib/new'), new AbortController()];

@@ -49,11 +49,13 @@ export function createLineIndex(): LineIndex {
   };
 
   return {
-    onEvent(event, { input, position, result }, line) {
+    onEvent(event, { input, position, result, kind }, line) {
       if (event === 'open') return void open.push({ line, children: [] });
       const { line: start = line, children = [] } = open.pop() ?? {};
       const value: unknown = result;
-      if (typeof value === 'object' && value && !lines.has(value)) lines.set(value, indexEntries(value, children));
+      // An alias has no kind, and may stand for a node that is still open.
+      if (kind && typeof value === 'object' && value && !lines.has(value))
+        lines.set(value, indexEntries(value, children));
       colon.lastIndex = position;
       open.at(-1)?.children.push({ line: start, value, isKey: colon.test(input) });
       if (open.length === 0) documentLines.push(start);

@@ -90,7 +90,7 @@ function splitJsonStream(text: string): readonly string[] {
   if (!/^\s*\{\s*["}]/.test(text)) return [text];
   const starts = [0];
   let depth = 0;
-  for (const { 0: token, 1: gap, index } of text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"?|\{|\}(\s*(?=\{))?/g)) {
+  for (const { 0: token, 1: gap, index } of text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"?|\{|\}(?=(\s*\{)?)/g)) {
     if (token === '{') depth += 1;
     else if (token[0] === '}' && --depth === 0 && gap !== undefined) starts.push(index + token.length);
   }

@@ -83,6 +83,6 @@ devices:
     t.throws(() => resolve('hooked'), /needs "hooks", which this runtime lacks: use containerd 2/);
     t.throws(() => resolve('renumbered'), /needs a device node \/dev\/zero that does not exist on the machine/);
     t.throws(() => resolve('scratch'), /needs a mount of the type tmpfs/);
-    t.throws(() => resolve('1'), /unresolvable CDI device a.com\/gpu=1; \S+broken.yaml can't be read/);
+    t.throws(() => resolve('1'), /unresolvable CDI device a.com\/gpu=1; \S+broken.yaml:1: unexpected end/);
   },
 );

@@ -152,6 +152,8 @@ t.test(
     t.match((await node.stats.listContainerStats({ filter: { id: server.container_id } })).stats, [
       { interfaces: [{ name: 'eth0' }] },
     ]);
+    await start(greeter('[::1]:83').replaceAll('INET', 'IP'));
+    t.equal(await greeting(pod, 83), 'hello', 'a server that listens only at ::1');
     const stop = new AbortController();
     const notices = collect(node.notices({ signal: stop.signal }));
     await until(() => notices.items.length > 0);

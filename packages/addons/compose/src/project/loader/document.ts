@@ -96,7 +96,8 @@ export function parseDocuments(text: string, file: string): readonly Document[] 
     },
     fail: (reason, { line }) => invalidFileError({ file, line, path: [] }, reason),
   });
-  return documents.map(({ value: contents, line, lineOf }) => {
+  const written = documents.filter(({ value }) => value !== null);
+  return written.map(({ value: contents, line, lineOf }) => {
     const resets: Path[] = [];
     let nodeCount = 0;
 
