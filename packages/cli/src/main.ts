@@ -2,12 +2,11 @@
  * The entry point of the `flotilla` command. It dispatches to daemons before it loads the code of the interactive
  * commands, so that a daemon's process loads only that daemon.
  */
-import { describeOptions } from '@flotilla/base';
+import { describeOptions, explainsItself } from '@flotilla/base';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import { type DaemonCommand, daemons, runDaemon } from '@flotilla/cluster/daemon';
 import { preventExitDeadlock } from './exit-deadlock.ts';
 import { withHelpFlagLast } from './help-requests.ts';
-import { explainsItself } from './terminal/failure-text.ts';
 
 const envtest: DaemonCommand = {
   kind: 'envtest',

@@ -12,17 +12,8 @@ export type { ComposeOptions } from './components/addons/compose.ts';
 export type { MulticlusterOptions } from './components/addons/multicluster.ts';
 export { hostEnvironment, tuneForBackup, tuneForKubelet, tuneForSupervisor } from './components/v8-flags.ts';
 export { type IpRoute, queryIp, routedNetworks } from './ip-routes.ts';
-export {
-  type AdminClients,
-  type Component,
-  type ComponentContext,
-  type Daemon,
-  type Shared,
-  adminApi,
-  daemonOptions,
-  requireProvided,
-  startComponent,
-} from './manager/component.ts';
+export { type AdminClients, type Component, type ComponentContext, type Shared, adminApi, requireProvided, startComponent } from './manager/component.ts';
+export { type Daemon, daemonOptions } from './manager/daemon.ts';
 export type { ProcessEvent } from './manager/supervised-process.ts';
 export { type PodWait, nodeDirectories, openPodShutdown } from './node-lifecycle/pod-shutdown.ts';
 export {
@@ -84,23 +75,8 @@ export {
   storeTls,
 } from './plan/planning.ts';
 export { standardComponents } from './plan/standard-components.ts';
-export {
-  type ApiLoadBalancerSpec,
-  type ApiServerSpec,
-  type ClusterSpec,
-  type Machine,
-  type NetworkSpec,
-  type NodeSettings,
-  type RuntimeSpec,
-  type ServerRole,
-  type StoreSpec,
-  type StoreTlsFiles,
-  type Timings,
-  apiServerName,
-  loopback,
-  metricsPorts,
-  serviceOffsets,
-} from './spec.ts';
+export { type ApiLoadBalancerSpec, type ApiServerSpec, type ClusterSpec, type Machine, type NetworkSpec, type NodeSettings, type RuntimeSpec, type ServerRole, type StoreSpec, type StoreTlsFiles, type Timings, apiServerName, loopback, serviceOffsets } from './spec.ts';
+export { metricsPorts } from './components/metrics-ports.ts';
 export {
   adminKubeconfig,
   currentContextIn,
@@ -108,7 +84,8 @@ export {
   publishKubeconfig,
   saveForeignEntries,
 } from './state/admin-kubeconfig.ts';
-export { forgetApiServer, readApiServers, rememberApiServers, splitHostPort } from './state/api-servers.ts';
+export { forgetApiServer, rememberApiServers } from './state/api-servers.ts';
+export { readApiServers, splitHostPort } from './components/server-state.ts';
 export { awaitsMemberMigration, checkStateStarts, migrateState } from './migration/format-0-files.ts';
 export { checkStateFormat, developmentStore, isDevelopmentState } from './state/format.ts';
 export {
@@ -138,20 +115,7 @@ export {
   shellExports,
   writeRunning,
 } from './state/running-file.ts';
-export {
-  type StateDirectory,
-  defaultMachineState,
-  isLocalCluster,
-  machineRunDirectory,
-  makeDirectory,
-  makeStateDirectory,
-  prepareStateDirectory,
-  projectMarker,
-  replaceFile,
-  stateDirectory,
-  stateDirectoryAt,
-  hasMemberLostData,
-} from './state/state-directory.ts';
+export { type StateDirectory, defaultMachineState, isLocalCluster, machineRunDirectory, makeDirectory, makeStateDirectory, prepareStateDirectory, projectMarker, stateDirectory, stateDirectoryAt, hasMemberLostData } from './state/state-directory.ts';
 export { ownerProblem } from './state/ownership.ts';
 export { projectsDirectory, stateHome } from './state/state-home.ts';
 export {

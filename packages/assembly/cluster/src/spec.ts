@@ -284,9 +284,6 @@ export interface Supervision {
   readonly logFiles: boolean;
 }
 
-/** The default metrics ports of these components, which are the same as in Kubernetes. */
-export const metricsPorts = { scheduler: 10259, controllers: 10257, proxy: 10249, dns: 9153 } as const;
-
 export const loopback = '127.0.0.1';
 
 /** Offsets of the Services `kubernetes` and `kube-dns` in the Service range, as with kubeadm. */

@@ -5,7 +5,8 @@
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { readTextFile } from '@flotilla/base/text-file';
-import { type StateDirectory, type StoreSpec, replaceFile } from '@flotilla/cluster';
+import { type StateDirectory, type StoreSpec } from '@flotilla/cluster';
+import { replaceFile } from '@flotilla/base/atomic-file';
 
 export type Datastore = Extract<StoreSpec, { type: 'external' }>;
 

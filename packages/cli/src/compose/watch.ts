@@ -8,13 +8,12 @@ import { join, posix, relative, resolve } from 'node:path';
 import { Readable } from 'node:stream';
 // oxlint-disable-next-line flotilla/bounded-read -- it reads the user's own files
 import { buffer } from 'node:stream/consumers';
-import { OperatingError, errorMessageOf, sleep, systemClock } from '@flotilla/base';
+import { OperatingError, errorMessageOf, explainsItself, sleep, systemClock } from '@flotilla/base';
 import { readTextFile } from '@flotilla/base/text-file';
 import { type FollowedState, type Project, type ServiceState, type WatchRule } from '@flotilla/compose/project';
 import { parseIgnoreRules } from '@flotilla/oci/build';
 import { watch } from 'chokidar';
 import { pack } from 'tar-stream';
-import { explainsItself } from '../terminal/failure-text.ts';
 import { runInPod, runningPods, wrapWithEnvAndWorkdir } from './container/exec.ts';
 import { type Session, reportService } from './session/session.ts';
 import { restartAndWait } from './stop.ts';

@@ -1,13 +1,12 @@
 /** Makes a command wait for another one that is starting, stopping or destroying the same local cluster. */
 import { basename, dirname } from 'node:path';
-import { sleep, systemClock } from '@flotilla/base';
+import { explainsItself, sleep, systemClock } from '@flotilla/base';
 import { type StateDirectory, readRunning } from '@flotilla/cluster';
 import { describeHolder, findLockHolders, findProjectClusters, lockCluster } from '@flotilla/local-cluster';
 import type { Command } from 'commander';
 import { type KubeconfigChoice, namedKubeconfig, stateOfKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import { projectPath } from '../cluster-choice/project.ts';
 import type { ProgramContext } from '../terminal/context.ts';
-import { explainsItself } from '../terminal/failure-text.ts';
 
 type Waiting = Pick<ProgramContext, 'signal' | 'waits'>;
 

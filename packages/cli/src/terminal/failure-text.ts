@@ -6,16 +6,8 @@ import { existsSync, mkdtempSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { inspect } from 'node:util';
-import { OperatingError, errorMessageOf, explainSystemError, shellWord } from '@flotilla/base';
+import { OperatingError, errorMessageOf, explainSystemError, explainsItself, shellWord } from '@flotilla/base';
 import { printableLines } from './text-table.ts';
-
-/**
- * Returns true if the error's message is enough for a user: an OperatingError, or a system error, whose message names
- * the system call and the path.
- */
-export function explainsItself(error: unknown): error is Error {
-  return error instanceof OperatingError || (error instanceof Error && 'syscall' in error);
-}
 
 export function failureText(error: unknown): string {
   if (isApiError(error)) return printableLines(error.message);

@@ -39,3 +39,11 @@ export function errorCodeOf(thrown: unknown): string | undefined {
 export function markHandled(promise: Promise<unknown>): void {
   promise.catch(() => undefined);
 }
+
+/**
+ * Returns true if the error's message is enough for a user: an OperatingError, or a system error, whose message names
+ * the system call and the path.
+ */
+export function explainsItself(error: unknown): error is Error {
+  return error instanceof OperatingError || (error instanceof Error && 'syscall' in error);
+}

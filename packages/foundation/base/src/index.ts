@@ -134,3 +134,4 @@ export { homeDirectory } from './disk/home-directory.ts';
 export { findTemporaryDirectory } from './disk/temporary-directory.ts';
 export { explainSystemError } from './system-errors.ts';
 export { shellQuote, shellWord } from './shell-word.ts';
+export { explainsItself } from './errors.ts';

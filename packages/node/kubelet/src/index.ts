@@ -36,4 +36,3 @@ export { keepNodeLease } from './node/node-lease.ts';
 export { allowedSysctlsProblem } from './pod/sysctls.ts';
 export { removeLogsOfKubelet } from './pod/pod-logs.ts';
 export { csiRecordsIn } from './csi/layout.ts';
-export type { PolicyReport } from './container/policy-gate.ts';

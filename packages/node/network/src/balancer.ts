@@ -12,27 +12,6 @@ import { type AddressInfo, type Server, type Socket, createServer } from 'node:n
 import { type Clock, type Logger, type Timer, limitConnections } from '@flotilla/base';
 import { type ListenAddress, listen } from './listen.ts';
 
-/**
- * A server to which the balancer hands over accepted connections. Its promises never reject, and stay pending while the
- * server hangs.
- */
-export interface Acceptor {
-  /** Checks that the server is responsive. Resolves to false if the server has exited. */
-  ping(): Promise<boolean>;
-  /**
-   * Hands a socket over to the server. Resolves to false if the server did not take it, in which case the socket is
-   * untouched and can go to another server.
-   */
-  accept(socket: Socket, details: ConnectionDetails): Promise<boolean>;
-}
-
-interface ConnectionDetails {
-  /** The maximum number of connections per client, as configured for the listener that has accepted this connection. */
-  readonly maxPerClient?: number | undefined;
-  /** Tells a server that also speaks plain HTTP that the connection came to a port for TLS. */
-  readonly isTls?: boolean;
-}
-
 export interface BalancerOptions {
   /** The address to listen on (port 0 picks a free port), or a server that is already listening. */
   readonly listen: ListenAddress | Server;

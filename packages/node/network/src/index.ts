@@ -22,3 +22,4 @@ export { startConnectProxy } from './connect-proxy.ts';
 export { type Acceptor, startBalancer } from './balancer.ts';
 export { type Forwarder, startForwarder } from './forwarder.ts';
 export type { ListenAddress } from './listen.ts';
+export { type PolicyReport } from './policy-report.ts';

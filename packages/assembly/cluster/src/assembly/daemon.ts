@@ -4,8 +4,8 @@
  */
 import {
   OperatingError,
-  type Running,
   createLogger,
+  describeOptions,
   isRecord,
   errorMessageOf,
   sleep,
@@ -13,30 +13,27 @@ import {
 } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { saveCodeCache } from '../code-cache.ts';
-import { type ComponentInput, type Daemon, type Started, startDaemon } from '../manager/component.ts';
+import { type DaemonInput, type Daemon, type StartedDaemon, startDaemon } from '../manager/daemon.ts';
 import { acceptFromSupervisor } from '../manager/hand-over.ts';
 import { optionsFlag, tellSupervisor } from '../manager/supervised-process.ts';
-import type { CatalogEntry } from '../plan/catalog.ts';
-import { standardComponents } from '../plan/standard-components.ts';
-
-export type { Daemon } from '../manager/component.ts';
-
-/** A component that can be run from the command line as `flotilla KIND`. */
-export interface DaemonCommand {
-  readonly kind: string;
-  /** The command's one-line description in `flotilla help --all`. */
-  readonly summary: string;
-  load(): Promise<Daemon>;
-}
-
-const standardEntries: readonly CatalogEntry[] = Object.values(standardComponents);
-export const daemons = standardEntries.filter((one): one is DaemonCommand => one.summary !== undefined);
+import type { Main } from './run-main.ts';
 
 /**
  * How long a daemon may take to close. After that the process exits anyway, because there may be no supervisor to kill
  * it.
  */
 const closeDeadlineMs = 5000;
+
+/** Returns the `main` of a daemon's program. */
+export function daemonMain(name: string, daemon: Daemon): Main {
+  return (argv) => {
+    if (!wantsHelp(argv)) return runDaemon(name, daemon, argv);
+    process.stdout.write(`Usage: flotilla ${name} [flags]\n\n${describeOptions(daemon.flags, daemon.envPrefix)}`);
+    return Promise.resolve(0);
+  };
+}
+
+export const wantsHelp = (argv: readonly string[]): boolean => argv.includes('--help') || argv.includes('-h');
 
 /**
  * Starts a daemon, runs it until it fails or is asked to stop, and closes it.
@@ -49,13 +46,12 @@ export async function runDaemon(name: string, daemon: Daemon, argv: readonly str
   }
   const dismissed = untilDismissed();
   const stopRequested = Promise.race([untilSignaled(), dismissed]);
-  let running: Started & Running;
+  let running: StartedDaemon;
   try {
     const starting = startDaemon(daemon, inputOf(argv), {
       env: process.env,
       clock: systemClock,
       logger: (level = 'info') => createLogger({ component: name, level }),
-      shared: {},
       setDemand: (demand) => void tellSupervisor({ type: 'demand', ...demand }),
     });
     // Starting can block on other processes, as when a store member waits for its peers. The race lets a stop request
@@ -90,7 +86,7 @@ export async function runDaemon(name: string, daemon: Daemon, argv: readonly str
  * remaining flags.
  * @throws OperatingError `INVALID_OPTIONS` if those options are not a JSON object
  */
-function inputOf(argv: readonly string[]): ComponentInput {
+function inputOf(argv: readonly string[]): DaemonInput {
   const [first = '', ...flags] = argv;
   if (!first.startsWith(optionsFlag)) return { argv };
   try {
@@ -108,7 +104,7 @@ function inputOf(argv: readonly string[]): ComponentInput {
  */
 async function serve(
   { tuneProcess }: Daemon,
-  { ready, accept }: Started,
+  { ready, accept }: StartedDaemon,
   stopped: Promise<string | undefined>,
 ): Promise<string | undefined> {
   const failedEarly = Promise.resolve(ready).then(() => undefined, errorMessageOf);

@@ -30,11 +30,12 @@ import {
   type ProcessControl,
   type ProcessEvent,
   type ProcessState,
-  daemonCommand,
+  daemonArguments,
   startSupervisedProcess,
 } from '../manager/supervised-process.ts';
 import { type Catalog, loadComponent } from '../plan/catalog.ts';
 import type { ComponentPlan } from '../plan/planning.ts';
+import { packageFiles } from '../package-files.ts';
 
 export interface Instance extends ComponentInstance, Pick<Started, 'outputs' | 'shared' | 'renewed' | 'followAddons'> {
   readonly pid: number | undefined;
@@ -71,7 +72,7 @@ export function launch(plan: ComponentPlan, context: LaunchContext): Instance {
 
 function launchProcess(plan: ComponentPlan, context: LaunchContext): Instance {
   const { name, kind, options, argv, enter, logFile = devNull } = plan;
-  const daemon = [...daemonCommand(kind, options), ...argv];
+  const daemon = [process.execPath, packageFiles.command, ...daemonArguments(kind, options), ...argv];
   const [command = '', ...args] = enter ? [findTool('nsenter') ?? 'nsenter', ...enter, ...daemon] : daemon;
   const spec = { name, command, args, env: sizedEnvironment(kind, daemonEnvironment(kind, context.env)), logFile };
   return startSupervisedProcess({ ...context, spec });

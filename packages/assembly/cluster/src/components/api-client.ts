@@ -11,7 +11,7 @@ import { clientMetrics } from '@flotilla/api-client/monitoring';
 import { OperatingError, type OptionTable, type OptionValues, durationMs, endAfter, endAll } from '@flotilla/base';
 import { type KubeconfigOptions, followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import type { Metrics } from '@flotilla/base/metrics';
-import { type StartedDaemon, logLevelOption } from '../manager/component.ts';
+import { type StartedDaemon, logLevelOption } from '../manager/daemon.ts';
 import { callObserver } from './call-observer.ts';
 
 export const clientFlags = {
@@ -142,9 +142,9 @@ export async function startOwning(
   start: (client: ApiClient) => Promise<StartedDaemon>,
 ): Promise<StartedDaemon> {
   const running = await start(client).catch((error: unknown) => endAfter(error, [() => client.close()]));
-  const { stopped, ready, shutdownMs, prepareToClose, accept, shared } = running;
+  const { stopped, ready, shutdownMs, prepareToClose, accept } = running;
   const close = (): Promise<void> => endAll([() => running.close(), () => client.close()]);
-  return { stopped, ready, shutdownMs, prepareToClose, accept, shared, close };
+  return { stopped, ready, shutdownMs, prepareToClose, accept, close };
 }
 
 /** Returns the default identity for leader election, which is unique among the processes of a cluster. */

@@ -30,7 +30,7 @@ import {
   processMetrics,
 } from '@flotilla/base/metrics';
 import { type FrontProxySettings, frontProxies, frontProxyNames, frontProxyOptionTable } from '@flotilla/wire';
-import type { StartedDaemon } from '../manager/component.ts';
+import type { StartedDaemon } from '../manager/daemon.ts';
 import { selfSignedCertificate } from '../pki/self-signed.ts';
 
 const file = (help: string) => ({ kind: 'string', placeholder: 'FILE', help }) as const;

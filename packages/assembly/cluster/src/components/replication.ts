@@ -2,11 +2,11 @@
  * Determines whether a built-in component or an add-on has other replicas. Its leader election uses this to choose the
  * lease duration.
  */
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import type { Replication } from '@flotilla/api-client';
 import { OperatingError, type OptionTable, type OptionValues } from '@flotilla/base';
-import { followApiServers, splitHostPort } from '../state/api-servers.ts';
-import { readMachineRecord } from '../state/machine-record.ts';
-import { stateDirectoryAt } from '../state/state-directory.ts';
+import { followApiServers, serverStateFiles, splitHostPort } from './server-state.ts';
 
 export const replicaFlags = {
   'leader-elect-sole-replica': {
@@ -31,11 +31,11 @@ export type ReplicaSettings = Partial<OptionValues<typeof replicaFlags>>;
 export function createReplication(settings: ReplicaSettings): Replication {
   const { 'leader-elect-sole-replica': isSole = false, 'leader-elect-server-state-dir': directory } = settings;
   if (directory === undefined) return { isSoleReplica: () => isSole };
-  const state = stateDirectoryAt(directory);
-  const ownAddress = readMachineRecord(state)?.address;
-  if (ownAddress === undefined)
+  const record = join(directory, serverStateFiles.machine);
+  if (!existsSync(record))
     throw new OperatingError('INVALID_OPTIONS', `${directory} is not the state directory of \`init\` or \`join\``);
-  const knownServers = followApiServers(state.apiServers);
+  const { address: ownAddress } = JSON.parse(readFileSync(record, 'utf8')) as { readonly address: string };
+  const knownServers = followApiServers(join(directory, serverStateFiles.apiServers));
   // Servers that are down still count as other servers. Otherwise a leader could take the long lease that is meant for
   // a sole replica just before its standby replicas come back.
   const otherApiServers = (): readonly string[] =>

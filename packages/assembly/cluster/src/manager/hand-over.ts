@@ -5,7 +5,27 @@
 import { Socket } from 'node:net';
 import { type Clock, isRecord } from '@flotilla/base';
 import type { ChildProcess } from '@flotilla/base/child-process';
-import type { Acceptor } from '@flotilla/network';
+
+/**
+ * A server to which a balancer hands over accepted connections. Its promises never reject, and stay pending while the
+ * server hangs.
+ */
+export interface Acceptor {
+  /** Checks that the server is responsive. Resolves to false if the server has exited. */
+  ping(): Promise<boolean>;
+  /**
+   * Hands a socket over to the server. Resolves to false if the server did not take it, in which case the socket is
+   * untouched and can go to another server.
+   */
+  accept(socket: Socket, details: ConnectionDetails): Promise<boolean>;
+}
+
+interface ConnectionDetails {
+  /** The maximum number of connections per client, as configured for the listener that has accepted this connection. */
+  readonly maxPerClient?: number | undefined;
+  /** Tells a server that also speaks plain HTTP that the connection came to a port for TLS. */
+  readonly isTls?: boolean;
+}
 
 /**
  * Serves a connection that another process or component has accepted. If the daemon is closing, returns false and

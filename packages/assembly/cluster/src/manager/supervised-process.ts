@@ -10,7 +10,7 @@
  *
  * The child holds one end of an IPC channel. No matter how the supervisor dies, the channel closes and the child exits.
  */
-import { closeSync, existsSync, openSync } from 'node:fs';
+import { closeSync, existsSync, mkdirSync, openSync } from 'node:fs';
 import { dirname } from 'node:path';
 import {
   type Clock,
@@ -24,9 +24,7 @@ import {
 } from '@flotilla/base';
 import { type ChildProcess, findNodeProgram, spawn } from '@flotilla/base/child-process';
 import type { Acceptor } from '@flotilla/network';
-import { packageFiles } from '../package-files.ts';
-import { makeDirectory } from '../state/state-directory.ts';
-import type { Demand } from './component.ts';
+import type { Demand } from './daemon.ts';
 import { createChildAcceptor } from './hand-over.ts';
 
 /**
@@ -35,9 +33,9 @@ import { createChildAcceptor } from './hand-over.ts';
  */
 export const optionsFlag = '--planned-options=';
 
-/** Returns the argv that runs a daemon with these options. */
-export function daemonCommand(kind: string, options: object): readonly string[] {
-  return [process.execPath, packageFiles.command, kind, optionsFlag + JSON.stringify(options)];
+/** Returns the arguments after `flotilla` that run a daemon with these options. */
+export function daemonArguments(kind: string, options: object): readonly string[] {
+  return [kind, optionsFlag + JSON.stringify(options)];
 }
 
 export interface ProcessSpec {
@@ -246,7 +244,7 @@ function spawnLogged({ command, args, env, logFile }: ProcessSpec): ChildProcess
 
 function openLog(logFile: string): number {
   // Recreate the log directory if it is missing, because users delete it to free disk space.
-  if (!existsSync(dirname(logFile)) && existsSync(dirname(dirname(logFile)))) makeDirectory(dirname(logFile));
+  if (!existsSync(dirname(logFile)) && existsSync(dirname(dirname(logFile)))) mkdirSync(dirname(logFile), { recursive: true, mode: 0o700 });
   return openSync(logFile, 'a', 0o600);
 }
 

@@ -21,7 +21,8 @@ import { errorCodeOf, isRecord, syncDirectory } from '@flotilla/base';
 import { checkStateFormat, developmentStore, hasFormat0 } from '../state/format.ts';
 import { checkOwnDirectory } from '../state/ownership.ts';
 import { readRunning } from '../state/running-file.ts';
-import { type StateDirectory, replaceFile } from '../state/state-directory.ts';
+import { type StateDirectory } from '../state/state-directory.ts';
+import { replaceFile } from '@flotilla/base/atomic-file';
 
 /**
  * Checks, without changing anything, that a start can use the state directory, if need be after `migrateState`.

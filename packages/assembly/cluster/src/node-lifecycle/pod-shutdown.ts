@@ -1,7 +1,7 @@
 /**
  * The client of a kubelet's shutdown socket. A supervisor or a command uses it to stop the node's pods while the rest
  * of the cluster is still running. Both sides send newline-delimited JSON. Any number of clients can follow one
- * shutdown, and any of them can have the remaining pods killed. The server is in `components/node/kubelet-shutdown.ts`.
+ * shutdown, and any of them can have the remaining pods killed. The server is in the kubelet's `daemon/shutdown.ts`.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import type { Socket } from 'node:net';
@@ -11,23 +11,7 @@ import { type Clock, type WaitMonitor, sleep } from '@flotilla/base';
 import type { RunningPod } from '@flotilla/kubelet';
 import { connectIfListening } from '@flotilla/linux';
 import type { StateDirectory } from '../state/state-directory.ts';
-
-/**
- * A request from a client to the kubelet. `stop` starts a shutdown. `kill` does not; it makes the current or next
- * shutdown kill the pods without waiting.
- */
-export type ShutdownRequest = { readonly type: 'stop'; readonly marksNotReady: boolean } | { readonly type: 'kill' };
-
-/**
- * A status message from the kubelet. During a shutdown it sends `waiting` repeatedly, followed by either `done` or
- * `failed`.
- */
-export type ShutdownStatus =
-  | { readonly type: 'waiting'; readonly pods: readonly RunningPod[] }
-  | { readonly type: 'done'; readonly killed: readonly string[] }
-  | { readonly type: 'failed'; readonly message: string };
-
-export const shutdownSocketIn = (nodeDirectory: string): string => join(nodeDirectory, 'shutdown.sock');
+import { type ShutdownRequest, type ShutdownStatus, shutdownSocketIn } from '../components/node/kubelet-shutdown.ts';
 
 /** Returns the root directory of each kubelet that has ever run in this state directory. */
 export function nodeDirectories(state: StateDirectory): readonly string[] {

@@ -11,7 +11,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type KeyPair, type Purpose, type Subject, makeCertificate } from '@flotilla/base/certificate';
 import { isUsableCertificate } from '@flotilla/base/usable-certificate';
-import { replaceFile } from '../state/state-directory.ts';
+import { replaceFile } from '@flotilla/base/atomic-file';
 
 /** The paths of a certificate file and its key file. */
 export interface CertificateFiles {

@@ -5,7 +5,8 @@
 import { createPublicKey, generateKeyPairSync, randomBytes } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { type KubeconfigContent, buildKubeconfig } from '@flotilla/base/kubeconfig';
-import { type KeyPairFiles, replaceFile } from '../state/state-directory.ts';
+import { type KeyPairFiles } from '../state/state-directory.ts';
+import { replaceFile } from '@flotilla/base/atomic-file';
 import type { CertificateFiles } from './cluster-certificates.ts';
 import { publishKubeconfig } from '../state/admin-kubeconfig.ts';
 

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { syncDirectory } from '@flotilla/base';
-import { replaceFile } from '../state/state-directory.ts';
+import { replaceFile } from '@flotilla/base/atomic-file';
 
 /** The id of the CA that signs kubelets' serving certificates. Only API servers trust it, and only for kubelets. */
 export const kubeletAuthority = 'kubelet-ca';

@@ -8,7 +8,7 @@ import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type KeyPair, type Purpose, makeCertificate } from '@flotilla/base/certificate';
 import { ownerProblem } from '../state/ownership.ts';
-import { replaceFile } from '../state/state-directory.ts';
+import { replaceFile } from '@flotilla/base/atomic-file';
 import { type CertificateFiles, certificateFiles } from './cluster-certificates.ts';
 
 /** A member, and the hostnames and addresses at which it is reachable. */

@@ -4,7 +4,7 @@
  */
 import type { apiServer } from '../components/control-plane/apiserver.ts';
 import type { store } from '../components/control-plane/store.ts';
-import type { controllers } from '../components/control-plane/controllers.ts';
+import type { controllers } from '../programs/controllers.ts';
 import type { scheduler } from '../components/control-plane/scheduler.ts';
 import type { ReplicaSettings } from '../components/replication.ts';
 import type { OptionsOf } from '../manager/component.ts';

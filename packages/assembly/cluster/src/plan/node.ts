@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import type { dns } from '../components/node/dns.ts';
 import type { ingress } from '../components/node/ingress.ts';
-import type { kubelet } from '../components/node/kubelet.ts';
+import type { kubelet } from '../programs/kubelet.ts';
 import type { simulatedNodes } from '../components/node/nodes.ts';
 import type { proxy } from '../components/node/proxy.ts';
 import type { OptionsOf } from '../manager/component.ts';

@@ -8,7 +8,8 @@ import { basename, join } from 'node:path';
 import { isRecord } from '@flotilla/base';
 import { parseKubeconfig } from '@flotilla/base/kubeconfig';
 import { readTextFile } from '@flotilla/base/text-file';
-import { type StateDirectory, makeDirectory, replaceFile } from './state-directory.ts';
+import { type StateDirectory, makeDirectory } from './state-directory.ts';
+import { replaceFile } from '@flotilla/base/atomic-file';
 import { stateHome } from './state-home.ts';
 
 export type AdminKubeconfigs = Pick<StateDirectory, 'kubeconfig' | 'privateKubeconfig'>;

@@ -2,7 +2,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
 import { checkStateFormat, isDevelopmentState } from './format.ts';
-import { type StateDirectory, replaceFile } from './state-directory.ts';
+import { type StateDirectory } from './state-directory.ts';
+import { replaceFile } from '@flotilla/base/atomic-file';
 
 /** The settings that all machines of a cluster share. They never change after `init`. */
 export interface ClusterSettings {

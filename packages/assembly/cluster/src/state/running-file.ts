@@ -7,7 +7,7 @@ import { dirname } from 'node:path';
 import { OperatingError, shellQuote } from '@flotilla/base';
 import type { StoreTlsFiles } from '../spec.ts';
 import { processIdentity, processOwner } from './process-identity.ts';
-import { replaceFile } from './state-directory.ts';
+import { replaceFile } from '@flotilla/base/atomic-file';
 
 export interface RunningProcess {
   readonly name: string;

@@ -47,6 +47,8 @@ import { dirname, join, resolve } from 'node:path';
 import { OperatingError, errorCodeOf, errorMessageOf, writeFileAtomically } from '@flotilla/base';
 import { checkStateFormat, developmentStore, stateFormat, hasFormat0 } from './format.ts';
 import { checkOwnDirectory } from './ownership.ts';
+import { replaceFile } from '@flotilla/base/atomic-file';
+import { serverStateFiles } from '../components/server-state.ts';
 
 export interface StateDirectory {
   readonly root: string;
@@ -142,10 +144,10 @@ export function stateDirectoryAt(root: string): StateDirectory {
     keptNamespaces: join(root, 'kept-world.json'),
     nodeCopy: join(root, 'node-copy', 'node'),
     running: join(root, 'running.json'),
-    machine: join(root, 'machine.json'),
+    machine: join(root, serverStateFiles.machine),
     acceptedConfig: join(root, 'accepted-config'),
     addresses: join(root, 'addresses.json'),
-    apiServers: join(root, 'api-servers.json'),
+    apiServers: join(root, serverStateFiles.apiServers),
     generation: join(root, 'generation'),
     snapshots: join(root, 'snapshots'),
     restoreProgress: join(root, 'restore.json'),
@@ -217,23 +219,6 @@ export function makeDirectory(path: string): void {
   } catch (error) {
     if (errorCodeOf(error) !== 'EEXIST') throw error;
   }
-}
-
-interface ReplaceOptions {
-  /** The file's permission bits. Default: 0o600. */
-  readonly mode?: number;
-  /**
-   * Whether to sync the file to disk, so that a power loss cannot leave it empty. Use it for files that the next start
-   * cannot recreate. Default: false.
-   */
-  readonly flush?: boolean;
-}
-
-/** Calls `writeFileAtomically` unless the file already has this content and mode, so that a restart needs no free disk space. */
-export function replaceFile(file: string, content: string, { mode = 0o600, flush = false }: ReplaceOptions = {}): void {
-  const hasMode = ((statSync(file, { throwIfNoEntry: false })?.mode ?? 0) & 0o777) === mode;
-  if (hasMode && readFileSync(file, 'utf8') === content) return;
-  writeFileAtomically(file, content, { mode, flush });
 }
 
 /** Returns true if a store member has had data in this state directory, and now has none. */

@@ -9,8 +9,8 @@ import { openAdminClients } from '../../dist/components/admin.js';
 import { startWithClient } from '../../dist/components/api-client.js';
 import { withOwnServer } from '../../dist/components/control-plane/own-server.js';
 import { openNodeClient } from '../../dist/components/node/kubelet-client.js';
-import { kubelet } from '../../dist/components/node/kubelet.js';
-import { daemonOptions } from '../../dist/manager/component.js';
+import { kubelet } from '../../dist/programs/kubelet.js';
+import { daemonOptions } from '../../dist/manager/daemon.js';
 import { selfSignedCertificate } from '../../dist/pki/self-signed.js';
 import { serveHttp } from '../support/bench.ts';
 

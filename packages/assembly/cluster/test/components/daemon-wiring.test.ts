@@ -6,7 +6,7 @@ import { resolve } from 'node:path';
 import { networkReport } from '@flotilla/api';
 import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
 import { defaultConfiguration } from '@flotilla/scheduler';
-import type { PolicyReport } from '@flotilla/kubelet';
+import type { PolicyReport } from '@flotilla/network';
 import t from 'tap';
 import { createRecorder, hasFields, importWithFakes, refuse } from '../support/fakes.ts';
 

@@ -11,7 +11,7 @@ import { createDirectory, describeFailure, override } from '@flotilla/linux/test
 import t from 'tap';
 import { startEphemeralCluster } from '../../dist/assembly/ephemeral-cluster.js';
 import { capacity } from '../../dist/components/addons/capacity.js';
-import { controllers } from '../../dist/components/control-plane/controllers.js';
+import { controllers } from '../../dist/programs/controllers.js';
 import { simulatedNodes } from '../../dist/components/node/nodes.js';
 import { type AnyComponent, startComponent } from '../../dist/manager/component.js';
 import { componentContext } from '../support/bench.ts';

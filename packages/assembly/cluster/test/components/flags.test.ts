@@ -10,8 +10,10 @@ import { flagsOfConfigFile } from '../../dist/components/control-plane/store-con
 import { store } from '../../dist/components/control-plane/store.js';
 import { readKubeletConfig } from '../../dist/components/node/kubelet-config-file.js';
 import { openRuntime, reopenRuntime } from '../../dist/components/node/kubelet-runtime.js';
-import { chooseRuntime, kubelet } from '../../dist/components/node/kubelet.js';
-import { type Daemon, daemonOptions, startComponent } from '../../dist/manager/component.js';
+import { chooseRuntime } from '../../dist/components/node/kubelet.js';
+import { kubelet } from '../../dist/programs/kubelet.js';
+import { type Daemon, daemonOptions } from '../../dist/manager/daemon.js';
+import { startComponent } from '../../dist/manager/component.js';
 import { loadComponent } from '../../dist/plan/catalog.js';
 import { standardComponents } from '../../dist/plan/standard-components.js';
 import { componentContext } from '../support/bench.ts';

@@ -11,8 +11,9 @@ import { createDirectory, describeFailure, onLinux } from '@flotilla/linux/test/
 import t, { type Test } from 'tap';
 import { openNodeClient } from '../../dist/components/node/kubelet-client.js';
 import { openRuntime, recordRuntimeChoice, reopenRuntime } from '../../dist/components/node/kubelet-runtime.js';
-import { chooseRuntime, kubelet } from '../../dist/components/node/kubelet.js';
-import { daemonOptions } from '../../dist/manager/component.js';
+import { chooseRuntime } from '../../dist/components/node/kubelet.js';
+import { kubelet } from '../../dist/programs/kubelet.js';
+import { daemonOptions } from '../../dist/manager/daemon.js';
 import { selfSignedCertificate } from '../../dist/pki/self-signed.js';
 
 const parseFlags = (line: string) => daemonOptions(kubelet, { argv: line.split(' ').filter(Boolean) }, {});

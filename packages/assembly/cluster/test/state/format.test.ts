@@ -2,7 +2,8 @@
 import { checkStateFormat, stateDirectoryAt } from '@flotilla/cluster';
 import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
-import { forgetApiServer, readApiServers } from '../../dist/state/api-servers.js';
+import { forgetApiServer } from '../../dist/state/api-servers.js';
+import { readApiServers } from '../../dist/components/server-state.js';
 import { readMachineRecord } from '../../dist/state/machine-record.js';
 import { hasMemberLostData, isLocalCluster } from '../../dist/state/state-directory.js';
 

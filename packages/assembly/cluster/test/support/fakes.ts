@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { createManualClock } from '@flotilla/base';
 import { createRecordingLogger } from '@flotilla/linux/test/support/bench';
 import type { Test } from 'tap';
-import { type Daemon, daemonOptions } from '../../dist/manager/component.js';
+import { type Daemon, daemonOptions } from '../../dist/manager/daemon.js';
 import { componentContext } from './bench.ts';
 
 /**

@@ -12,7 +12,8 @@ import {
   endAll,
   errorMessageOf,
 } from '@flotilla/base';
-import { type Component, type StateDirectory, requireProvided, replaceFile, stateDirectoryAt } from '@flotilla/cluster';
+import { type Component, type StateDirectory, requireProvided, stateDirectoryAt } from '@flotilla/cluster';
+import { replaceFile } from '@flotilla/base/atomic-file';
 import { startConnectProxy, startEgress } from '@flotilla/network';
 import { dialForPull, serveDockerLogin } from '@flotilla/oci';
 import {

@@ -9,7 +9,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import { type Server, createServer } from 'node:net';
 import { type Clock, OperatingError, type Randomness, errorCodeOf, isRecord, sleep } from '@flotilla/base';
 import { pathText } from '@flotilla/base/schema';
-import { type StateDirectory, isCopy, loopback, replaceFile } from '@flotilla/cluster';
+import { type StateDirectory, isCopy, loopback } from '@flotilla/cluster';
+import { replaceFile } from '@flotilla/base/atomic-file';
 import { type ClusterConfig, type PortUse, portUses } from './cluster-config.ts';
 import type { SocketLocks } from './socket-locks.ts';
 

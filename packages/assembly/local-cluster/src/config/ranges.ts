@@ -9,7 +9,8 @@
  */
 import { existsSync } from 'node:fs';
 import { type Randomness, cidrsOverlap, endAfter, isRecord, parseIpv4Range } from '@flotilla/base';
-import { type StateDirectory, replaceFile, routedNetworks } from '@flotilla/cluster';
+import { type StateDirectory, routedNetworks } from '@flotilla/cluster';
+import { replaceFile } from '@flotilla/base/atomic-file';
 import { readJson } from '@flotilla/linux';
 import type { ClusterConfig } from './cluster-config.ts';
 import { type SocketLocks, createSocketLocks } from './socket-locks.ts';

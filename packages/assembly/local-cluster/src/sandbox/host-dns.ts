@@ -13,7 +13,7 @@ import {
   errorMessageOf,
   parseResolverFile,
 } from '@flotilla/base';
-import { replaceFile } from '@flotilla/cluster';
+import { replaceFile } from '@flotilla/base/atomic-file';
 import { type ConfiguredNames, hostResolver, startDnsRelay } from '@flotilla/dns';
 import type { OwnedNamespaces } from '@flotilla/runtime';
 

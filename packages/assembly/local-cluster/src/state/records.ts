@@ -4,7 +4,7 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { OperatingError, errorCodeOf, errorMessageOf, sleep, systemClock } from '@flotilla/base';
 import { type Schema, checkDocument, pathText } from '@flotilla/base/schema';
-import { replaceFile } from '@flotilla/cluster';
+import { replaceFile } from '@flotilla/base/atomic-file';
 
 /**
  * Reads a JSON file and validates it against a schema. Returns undefined if the file does not exist.

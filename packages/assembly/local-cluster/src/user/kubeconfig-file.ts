@@ -8,7 +8,7 @@ import { OperatingError } from '@flotilla/base';
 import { readTextFile } from '@flotilla/base/text-file';
 import { formatYaml } from '@flotilla/base/format-yaml';
 import { coreScalars, parseYaml } from '@flotilla/base/parse-yaml';
-import { replaceFile } from '@flotilla/cluster';
+import { replaceFile } from '@flotilla/base/atomic-file';
 import { type Document, type YAMLMap, YAMLSeq, isMap, isSeq, parseDocument, visit } from 'yaml';
 import { kubeconfigNames } from '../state/context-name.ts';
 import { whileLocked } from '../state/records.ts';

@@ -7,7 +7,8 @@ import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
-import { type StateDirectory, replaceFile } from '@flotilla/cluster';
+import { type StateDirectory } from '@flotilla/cluster';
+import { replaceFile } from '@flotilla/base/atomic-file';
 import { unitArgument, unitString } from '@flotilla/linux';
 
 export interface ServiceSpec {

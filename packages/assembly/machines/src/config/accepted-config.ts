@@ -8,7 +8,8 @@ import { existsSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import { checkDocument, pathText } from '@flotilla/base/schema';
-import { type StateDirectory, makeDirectory, replaceFile } from '@flotilla/cluster';
+import { type StateDirectory, makeDirectory } from '@flotilla/cluster';
+import { replaceFile } from '@flotilla/base/atomic-file';
 import { type MachineConfig, defaultMachineConfig, machineConfigSchema } from './machine-config.ts';
 
 export interface CheckedFlag {

@@ -4,7 +4,7 @@
  */
 import { closeSync, existsSync, mkdtempSync, openSync, rmdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { apiServerOptionTable, apiServerOptions } from '@flotilla/cluster/apiserver';
+import { apiServerOptionTable, apiServerOptions } from '@flotilla/apiserver';
 import { errorMessageOf, parseOptions } from '@flotilla/base';
 import type { Report } from '@flotilla/base/schema';
 import { readTextFile } from '@flotilla/base/text-file';

@@ -3,7 +3,8 @@
  * finished and the user has declared the old machines powered off.
  */
 import { existsSync, readFileSync } from 'node:fs';
-import { type StateDirectory, replaceFile } from '@flotilla/cluster';
+import { type StateDirectory } from '@flotilla/cluster';
+import { replaceFile } from '@flotilla/base/atomic-file';
 
 export interface RestoreProgress {
   /**

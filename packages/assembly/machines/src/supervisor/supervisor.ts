@@ -5,22 +5,8 @@
  */
 import { closeSync, openSync } from 'node:fs';
 import { type Logger, OperatingError, createLogger, endAll, errorMessageOf, systemRandomness } from '@flotilla/base';
-import {
-  type MachineRecord,
-  type ProcessEvent,
-  type StateDirectory,
-  assembleCluster,
-  etcdctlEnvironment,
-  hostEnvironment,
-  markAsOriginal,
-  prepareStateDirectory,
-  readRunning,
-  removeRunning,
-  replaceFile,
-  runningRecord,
-  tuneForKubelet,
-  writeRunning,
-} from '@flotilla/cluster';
+import { type MachineRecord, type ProcessEvent, type StateDirectory, assembleCluster, etcdctlEnvironment, hostEnvironment, markAsOriginal, prepareStateDirectory, readRunning, removeRunning, runningRecord, tuneForKubelet, writeRunning } from '@flotilla/cluster';
+import { replaceFile } from '@flotilla/base/atomic-file';
 import { daemonOomScore, setOwnOomScore } from '@flotilla/linux';
 import { type MachineContext, requireRecord, migrateMachine } from '../context.ts';
 import { machineCatalog } from '../plan/catalog.ts';

@@ -6,7 +6,8 @@
  */
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, rmdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type MachineRecord, type StateDirectory, packageFiles, replaceFile } from '@flotilla/cluster';
+import { type MachineRecord, type StateDirectory, packageFiles } from '@flotilla/cluster';
+import { replaceFile } from '@flotilla/base/atomic-file';
 import { hasSystemd, readProcessCgroup, removeCgroup, systemctl, unitArgument, unitString } from '@flotilla/linux';
 
 export const unitName = 'flotilla.service';

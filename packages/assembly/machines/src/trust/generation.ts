@@ -6,7 +6,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorCodeOf } from '@flotilla/base';
-import { type StateDirectory, generationFile, replaceFile, writeKeyFile } from '@flotilla/cluster';
+import { type StateDirectory, generationFile, writeKeyFile } from '@flotilla/cluster';
+import { replaceFile } from '@flotilla/base/atomic-file';
 
 const read = (file: string): number => (existsSync(file) ? Number(readFileSync(file, 'utf8')) || 0 : 0);
 

@@ -1,7 +1,6 @@
 /** Implements `flotilla compose pull` and `flotilla compose push`. */
-import { OperatingError, shellWord } from '@flotilla/base';
+import { OperatingError, explainsItself, shellWord } from '@flotilla/base';
 import { pullOnNodes, readState, selectServices } from '@flotilla/compose/project';
-import { explainsItself } from '../../terminal/failure-text.ts';
 import { isDryRun } from '../session/dry-run.ts';
 import type { Images } from './build.ts';
 import type { Invocation } from '../session/load.ts';

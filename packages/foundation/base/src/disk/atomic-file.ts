@@ -3,7 +3,7 @@
  * old or the new content, never a partial write. If the write fails, the old file is kept and the temporary file is
  * removed. A symbolic link at the target or temporary path is never followed. The directory must already exist.
  */
-import { closeSync, fsync, fsyncSync, openSync, renameSync, rmSync, writeFile, writeFileSync } from 'node:fs';
+import { closeSync, fsync, fsyncSync, openSync, readFileSync, renameSync, rmSync, statSync, writeFile, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
 import { syncDirectory } from './sync-directory.ts';
@@ -88,4 +88,21 @@ function openDraft(file: string, { mode = 0o600, temporary }: ReplaceOptions): D
       if (!isCommitted) rmSync(path, { force: true });
     },
   };
+}
+
+interface ReplaceOptions {
+  /** The file's permission bits. Default: 0o600. */
+  readonly mode?: number;
+  /**
+   * Whether to sync the file to disk, so that a power loss cannot leave it empty. Use it for files that the next start
+   * cannot recreate. Default: false.
+   */
+  readonly flush?: boolean;
+}
+
+/** Calls `writeFileAtomically` unless the file already has this content and mode, so that a restart needs no free disk space. */
+export function replaceFile(file: string, content: string, { mode = 0o600, flush = false }: ReplaceOptions = {}): void {
+  const hasMode = ((statSync(file, { throwIfNoEntry: false })?.mode ?? 0) & 0o777) === mode;
+  if (hasMode && readFileSync(file, 'utf8') === content) return;
+  writeFileAtomically(file, content, { mode, flush });
 }

@@ -6,19 +6,7 @@
 import { type LabelSelector, type Pod, compileLabelSelector, matchesLabels } from '@flotilla/api';
 import { type Clock, OperatingError, isRecord, sleep } from '@flotilla/base';
 import { type ProcessIdentity, isRunning, readJson } from '@flotilla/linux';
-
-/** The content of the file that the proxy writes. */
-export interface PolicyReport {
-  /** The proxy's process. The report of a process that has ended says nothing about the present rules. */
-  readonly writer: ProcessIdentity;
-  readonly problem?: string | undefined;
-  /** The NetworkPolicies that are not enforced because of the problem. */
-  readonly policies: readonly {
-    readonly namespace?: string | undefined;
-    readonly name: string;
-    readonly podSelector?: LabelSelector | undefined;
-  }[];
-}
+import type { PolicyReport } from '@flotilla/network';
 
 const pollMs = 100;
 /**

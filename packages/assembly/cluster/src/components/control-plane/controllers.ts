@@ -2,7 +2,6 @@
 import { resolve } from 'node:path';
 import { createServiceAccountClient } from '@flotilla/api-client';
 import { OperatingError, type OptionValues, durationMs } from '@flotilla/base';
-import { moveToTrash } from '@flotilla/linux';
 import {
   type ControllersOptions,
   parseClusterCidrs,
@@ -11,7 +10,7 @@ import {
   nodePortsCloud,
   startControllers,
 } from '@flotilla/controllers';
-import { metricsPorts } from '../../spec.ts';
+import { metricsPorts } from '../metrics-ports.ts';
 import {
   clientFlags,
   defaultIdentity,
@@ -20,7 +19,7 @@ import {
   parseLeaseSeconds,
   startWithClient,
 } from '../api-client.ts';
-import { type Daemon, parseLogLevel } from '../../manager/component.ts';
+import { type Daemon, parseLogLevel } from '../../manager/daemon.ts';
 import { monitoringFlags, parseMonitoringFlags, readFlag } from '../monitoring.ts';
 import { createReplication, replicaFlags } from '../replication.ts';
 import { tuneForServer } from '../v8-flags.ts';
@@ -34,7 +33,13 @@ const table = {
   ...monitoringFlags,
 } as const;
 
-export const controllers: Daemon<typeof table> = {
+/** What the program that runs the controller manager adds to it. */
+export interface ControllersHost {
+  /** Moves the directory of a deleted local volume to the trash. Without it, `--local-volume-directory` is refused. */
+  readonly trashVolume?: (path: string, record: string) => Promise<void>;
+}
+
+export const createControllersDaemon = (host: ControllersHost = {}): Daemon<typeof table> => ({
   flags: table,
   async start(flags, { logger }) {
     const { metrics, serve } = parseMonitoringFlags(flags, metricsPorts.controllers);
@@ -77,7 +82,7 @@ export const controllers: Daemon<typeof table> = {
           },
           flags['service-cluster-ip-range'],
         ),
-        localVolumes: flags['node-volumes'] ? 'nodes' : localVolumesIn(flags['local-volume-directory']),
+        localVolumes: flags['node-volumes'] ? 'nodes' : localVolumesIn(flags['local-volume-directory'], host),
         rootCa,
         serviceAccountKey,
         certificateAuthority,
@@ -93,7 +98,7 @@ export const controllers: Daemon<typeof table> = {
     });
   },
   tuneProcess: tuneForServer,
-};
+});
 
 function cloudOf(flags: OptionValues<typeof table>): ControllersOptions['cloud'] {
   if (flags['node-load-balancers']) return nodePortsCloud(flags['reserved-node-ports'], flags['virtual-address']);
@@ -101,9 +106,10 @@ function cloudOf(flags: OptionValues<typeof table>): ControllersOptions['cloud']
   return range === undefined ? undefined : localCloud(range, flags['reserved-node-ports']);
 }
 
-function localVolumesIn(directory: string | undefined): ControllersOptions['localVolumes'] {
+function localVolumesIn(directory: string | undefined, { trashVolume }: ControllersHost): ControllersOptions['localVolumes'] {
   if (directory === undefined) return undefined;
-  return { directory: resolve(directory), remove: (path, record) => moveToTrash(path, record, Date.now()) };
+  if (!trashVolume) throw new OperatingError('INVALID_OPTIONS', '--local-volume-directory needs the flotilla command');
+  return { directory: resolve(directory), remove: trashVolume };
 }
 
 type Signer = 'cluster-signing' | 'cluster-signing-kubelet-serving';

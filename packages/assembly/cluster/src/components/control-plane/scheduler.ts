@@ -2,7 +2,7 @@
 import type { OptionTable } from '@flotilla/base';
 import { defaultConfiguration, readConfiguration, schedulerOptionTable, startScheduler } from '@flotilla/scheduler';
 import { podResourceMetrics, schedulerMetrics } from '@flotilla/scheduler/metrics';
-import { metricsPorts } from '../../spec.ts';
+import { metricsPorts } from '../metrics-ports.ts';
 import {
   clientFlags,
   defaultIdentity,
@@ -11,7 +11,7 @@ import {
   parseLeaseSeconds,
   startWithClient,
 } from '../api-client.ts';
-import { type Daemon, parseLogLevel } from '../../manager/component.ts';
+import { type Daemon, parseLogLevel } from '../../manager/daemon.ts';
 import { monitoringFlags, parseMonitoringFlags } from '../monitoring.ts';
 import { createReplication, replicaFlags } from '../replication.ts';
 import { tuneForScheduler } from '../v8-flags.ts';

@@ -1,7 +1,7 @@
 /** Implements a store member's `--log-outputs` and `--log-level`. */
 import { closeSync, openSync } from 'node:fs';
 import { type LogLevel, type Logger, OperatingError, createLogger, errorMessageOf } from '@flotilla/base';
-import { type ComponentContext, parseLogLevel } from '../../manager/component.ts';
+import { type DaemonContext, parseLogLevel } from '../../manager/daemon.ts';
 
 /** The outputs that stand for the daemon's usual log. Under systemd, stderr leads to the journal. */
 const usualOutputs: ReadonlySet<string> = new Set(['default', 'stderr', '/dev/stderr', 'systemd/journal']);
@@ -16,7 +16,7 @@ export interface LogOutputs {
 /** @throws OperatingError `INVALID_OPTIONS` if a file can't be opened for appending */
 export function openLogOutputs(
   values: { readonly 'log-outputs': readonly string[]; readonly 'log-level': string },
-  createUsualLogger: ComponentContext['logger'],
+  createUsualLogger: DaemonContext['logger'],
 ): LogOutputs {
   const outputs = values['log-outputs'];
   const level = levelOf(values['log-level']);

@@ -22,7 +22,7 @@ import {
   serverVersion,
   startStore,
 } from '@flotilla/store-server';
-import type { ComponentContext, Daemon } from '../../manager/component.ts';
+import type { DaemonContext, Daemon } from '../../manager/daemon.ts';
 import { tuneForStore } from '../v8-flags.ts';
 import { openLogOutputs } from './store-log-outputs.ts';
 import { listenForPartitions, partitionRequest } from './store-partition.ts';
@@ -74,7 +74,7 @@ async function readConfigFile(file: string, flags: StoreOptionValues): Promise<S
 }
 
 /** Logs only the names, because charts pass passwords in such variables. */
-function warnAboutUnknownVariables(env: ComponentContext['env'], logger: Logger): void {
+function warnAboutUnknownVariables(env: DaemonContext['env'], logger: Logger): void {
   const known = new Set(Object.keys(table).map((name) => environmentName(envPrefix, name)));
   const variables = Object.keys(env).filter((name) => name.startsWith(envPrefix) && !known.has(name));
   if (variables.length > 0) logger.warn('ignoring unrecognized environment variables', { variables });

@@ -1,9 +1,9 @@
 /** Defines the daemon that runs the cluster's DNS server: its flags and how it starts. */
 import type { OptionTable } from '@flotilla/base';
 import { dnsOptions, hostResolver, startDns } from '@flotilla/dns';
-import { metricsPorts } from '../../spec.ts';
+import { metricsPorts } from '../metrics-ports.ts';
 import { clientFlags, impersonationFlag, startWithClient } from '../api-client.ts';
-import { type Daemon, parseLogLevel } from '../../manager/component.ts';
+import { type Daemon, parseLogLevel } from '../../manager/daemon.ts';
 import { monitoringFlags, parseMonitoringFlags, syncedCheck } from '../monitoring.ts';
 
 const table = {

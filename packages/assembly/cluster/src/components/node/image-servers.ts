@@ -4,7 +4,7 @@
  */
 import { loadKubeconfig } from '@flotilla/api-client';
 import type { ImageServers } from '@flotilla/cri';
-import { readApiServers } from '../../state/api-servers.ts';
+import { readApiServers } from '../server-state.ts';
 
 export interface ImageServerFiles {
   /** Path of a kubeconfig that contains a client certificate. */

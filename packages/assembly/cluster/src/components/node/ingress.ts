@@ -10,8 +10,8 @@ import {
 } from '@flotilla/base';
 import { type IngressOptions, ingressOptions, startIngress } from '@flotilla/ingress';
 import { createSocketFactory } from '@flotilla/linux';
-import { type ComponentContext, type Daemon, type StartedDaemon, parseLogLevel } from '../../manager/component.ts';
-import { daemonCommand, startSupervisedProcess } from '../../manager/supervised-process.ts';
+import { type DaemonContext, type Daemon, type StartedDaemon, parseLogLevel } from '../../manager/daemon.ts';
+import { daemonArguments, startSupervisedProcess } from '../../manager/supervised-process.ts';
 import { clientFlags, startWithClient } from '../api-client.ts';
 import { tuneForServer } from '../v8-flags.ts';
 import { listenForPods } from './ingress-for-pods.ts';
@@ -75,7 +75,7 @@ export const ingress: Daemon<typeof table> = {
 
 async function startController(
   flags: Flags,
-  context: ComponentContext,
+  context: DaemonContext,
   common: Pick<IngressOptions, 'client' | 'suspects' | 'logger'>,
 ): Promise<StartedDaemon> {
   const { worker: isWorker, 'pod-network': enter = [], 'pod-network-address': host } = flags;
@@ -118,15 +118,15 @@ function localhostPortsOf(flags: Flags): IngressOptions['localhostPorts'] {
 
 function createWorkers(
   flags: Flags,
-  { env, clock }: ComponentContext,
+  { env, clock }: DaemonContext,
   logger: IngressOptions['logger'],
 ): IngressWorkers {
-  const [command = '', ...args] = daemonCommand('ingress', { ...flags, worker: true });
+  const args = [...process.argv.slice(1, 2), ...daemonArguments('ingress', { ...flags, worker: true })];
   return createIngressWorkers({
     maxWorkers: (flags['max-processes'] ?? Math.min(availableParallelism(), defaultMaxProcesses)) - 1,
     startWorker: (name) =>
       startSupervisedProcess({
-        spec: { name, command, args, env, logFile: undefined },
+        spec: { name, command: process.execPath, args, env, logFile: undefined },
         retriesStart: true,
         onEvent(event) {
           if (event.type === 'ready') logger.info('a worker is ready', { name });

@@ -17,7 +17,7 @@ import {
   openSandboxRuntime,
   openStandaloneSandbox,
 } from '@flotilla/runtime';
-import { replaceFile } from '../../state/state-directory.ts';
+import { replaceFile } from '@flotilla/base/atomic-file';
 
 export interface RuntimeChoice {
   /** The runtime to use: `process`, `sandbox` or `containerd`. */

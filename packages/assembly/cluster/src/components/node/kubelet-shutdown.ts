@@ -1,13 +1,30 @@
 /**
  * Serves the kubelet's shutdown socket, over which a client asks the kubelet to stop all its pods and follows the
- * progress. The protocol and the client are in `node-lifecycle/pod-shutdown.ts`.
+ * progress. The client is `pod-shutdown.ts` in `@flotilla/cluster`.
  */
 import type { Socket } from 'node:net';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
-import type { PodStopper } from '@flotilla/kubelet';
+import type { PodStopper, RunningPod } from '@flotilla/kubelet';
 import { listenPrivately } from '@flotilla/linux';
-import { type ShutdownRequest, type ShutdownStatus, shutdownSocketIn } from '../../node-lifecycle/pod-shutdown.ts';
+
+/**
+ * A request from a client to the kubelet. `stop` starts a shutdown. `kill` does not; it makes the current or next
+ * shutdown kill the pods without waiting.
+ */
+export type ShutdownRequest = { readonly type: 'stop'; readonly marksNotReady: boolean } | { readonly type: 'kill' };
+
+/**
+ * A status message from the kubelet. During a shutdown it sends `waiting` repeatedly, followed by either `done` or
+ * `failed`.
+ */
+export type ShutdownStatus =
+  | { readonly type: 'waiting'; readonly pods: readonly RunningPod[] }
+  | { readonly type: 'done'; readonly killed: readonly string[] }
+  | { readonly type: 'failed'; readonly message: string };
+
+export const shutdownSocketIn = (nodeDirectory: string): string => join(nodeDirectory, 'shutdown.sock');
 
 export interface ShutdownServer {
   /** Stops all pods as if a client had requested it, and resolves when they have stopped. Idempotent. */

@@ -2,7 +2,6 @@
  * Defines the `flotilla kubelet` daemon: it validates the flags, opens the API client and the container runtime, and
  * starts the kubelet.
  */
-import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
@@ -39,10 +38,8 @@ import {
 import { daemonOomScore, setOwnOomScore } from '@flotilla/linux';
 import { type NetworkChoice, chooseNetwork, writeCniConfig } from '@flotilla/network';
 import { readRegistrySettings } from '@flotilla/oci';
-import { type Daemon, type StartedDaemon, parseLogLevel } from '../../manager/component.ts';
+import { type Daemon, type StartedDaemon, parseLogLevel } from '../../manager/daemon.ts';
 import { selfSignedCertificate } from '../../pki/self-signed.ts';
-import { stateDirectoryAt } from '../../state/state-directory.ts';
-import { projectsDirectory } from '../../state/state-home.ts';
 import { clientFlags, startOwning } from '../api-client.ts';
 import { tuneForKubelet } from '../v8-flags.ts';
 import { readImageServers } from './image-servers.ts';
@@ -50,12 +47,35 @@ import { type NodeClient, openNodeClient } from './kubelet-client.ts';
 import { type RuntimeChoice, defaultSandboxCidr, openRuntime, recordRuntimeChoice } from './kubelet-runtime.ts';
 import { serveShutdown } from './kubelet-shutdown.ts';
 import { startNetworkReport } from './network-report.ts';
-import { startNodeReporter } from './node-reporter.ts';
-import { openFormerLayers } from '../../migration/format-0-layers.ts';
+import type { NodeRuntime } from '@flotilla/cri';
 
 const table = { ...kubeletOptions, ...clientFlags } as const satisfies OptionTable;
 
-export const kubelet: Daemon<typeof table> = {
+/** What the program that runs the kubelet adds to it: all that depends on the layout of a cluster's state. */
+export interface KubeletHost {
+  /** Returns the state directories that must stay hidden even in a hostPath volume. */
+  readonly listStatePaths: (clusterStateDirectory: string) => readonly string[];
+  readonly startNodeReporter: (options: NodeReporterOptions) => NodeReporter;
+  readonly openFormerLayers: (rootDirectory: string) => KubeletOptions['formerLayers'];
+}
+
+export interface NodeReporterOptions {
+  readonly choice: RuntimeChoice;
+  readonly network: NetworkChoice;
+  readonly runtime: NodeRuntime;
+  readonly nodeResolver: () => ResolverSettings;
+  readonly eviction: KubeletOptions['eviction'];
+  readonly flags: Pick<KubeletFlags, 'cluster-state-dir' | 'cluster-dns' | 'cluster-domain' | 'node-log-dir'>;
+  readonly clock: Clock;
+}
+
+/** Answers the kubelet's `/flotilla/report`. */
+export interface NodeReporter {
+  readonly report: (query: URLSearchParams) => Promise<unknown>;
+  readonly close: () => void;
+}
+
+export const createKubeletDaemon = (host: KubeletHost): Daemon<typeof table> => ({
   flags: table,
   async configFlags({ config }, { logger }) {
     if (config === undefined) return [];
@@ -78,12 +98,14 @@ export const kubelet: Daemon<typeof table> = {
       const network = givenNetwork ?? chooseNetwork(flags, allocated);
       if (network.routes?.isManaged === true && flags.runtime !== 'sandbox')
         await writeCniConfig(flags['cni-conf-dir'], network.routes);
-      const choice = chooseRuntime(flags, { ...own, network, allocated });
-      return await runKubelet(flags, { settings, choice, network, node, tls, clock });
+      const state = flags['cluster-state-dir'];
+      const statePaths = state === undefined ? [] : host.listStatePaths(state);
+      const choice = chooseRuntime(flags, { ...own, network, allocated, statePaths });
+      return await runKubelet(flags, { host, settings, choice, network, node, tls, clock });
     });
   },
   tuneProcess: tuneForKubelet,
-};
+});
 
 function adjustOwnOomScore({ config, 'oom-score-adj': given }: KubeletFlags, logger: Logger): void {
   const score = given ?? (config === undefined ? undefined : daemonOomScore);
@@ -108,7 +130,7 @@ function parseSettings(flags: KubeletFlags) {
   };
 }
 
-interface NodeFacts extends Pick<RuntimeChoice, 'nodeName' | 'network' | 'metrics' | 'logger'> {
+interface NodeFacts extends Pick<RuntimeChoice, 'nodeName' | 'network' | 'metrics' | 'logger' | 'statePaths'> {
   /** The pod CIDRs allocated to the Node. Set only with `--pod-cidr auto`. */
   readonly allocated: string | undefined;
 }
@@ -119,7 +141,7 @@ interface NodeFacts extends Pick<RuntimeChoice, 'nodeName' | 'network' | 'metric
  */
 export function chooseRuntime(
   flags: KubeletFlags,
-  { nodeName, network, metrics, logger, allocated }: NodeFacts,
+  { nodeName, network, metrics, logger, allocated, statePaths = [] }: NodeFacts,
 ): RuntimeChoice {
   // On systems other than Linux, pods share the node's address.
   const givenCidr = process.platform === 'linux' ? (allocated ?? flags['pod-cidr']) : undefined;
@@ -143,8 +165,8 @@ export function chooseRuntime(
     endsWhenKilled: flags['end-pods-when-killed'],
     leavesService: !flags['stop-pods-on-exit'] && !flags['end-pods-when-killed'],
     namespacesPid: flags['sandbox-namespaces'],
-    privatePaths: privatePathsOf(flags),
-    statePaths: localStatePaths(flags),
+    privatePaths: [...privatePathsOf(flags), ...statePaths],
+    statePaths,
     imageDirectory: flags['image-dir'],
     registries: readRegistrySettings(flags.registries, { allowsLocalhost: flags['allow-localhost-registries'] }),
     registryProxy: flags['registry-proxy'],
@@ -153,6 +175,7 @@ export function chooseRuntime(
 }
 
 interface KubeletParts {
+  readonly host: KubeletHost;
   readonly settings: ReturnType<typeof parseSettings>;
   readonly choice: RuntimeChoice;
   readonly network: NetworkChoice;
@@ -163,7 +186,7 @@ interface KubeletParts {
 
 /** Opens the runtime, and starts the kubelet with its shutdown socket and its health port. */
 async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<StartedDaemon> {
-  const { settings, choice, network, node, tls, clock } = parts;
+  const { host, settings, choice, network, node, tls, clock } = parts;
   const { nodeName, clusterId, nodeAddress, podCidr, ipv6, metrics, logger } = choice;
   const { client } = node;
   // If the pods would be killed together with this process anyway, stop them gracefully before it exits.
@@ -173,7 +196,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
   const runtime = await openRuntime(choice);
   const report =
     network.routes && startNetworkReport({ client, nodeName, annotation: networkReport.kubelet, clock, logger });
-  const reporter = startNodeReporter({
+  const reporter = host.startNodeReporter({
     flags,
     choice,
     network,
@@ -222,7 +245,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
     policiesLoadedFile: flags['policies-loaded-file'],
     imageServers: imageServersOf(flags),
     registryProxy: choice.registryProxy,
-    formerLayers: openFormerLayers(flags['root-dir']),
+    formerLayers: host.openFormerLayers(flags['root-dir']),
     nodeLeaseDurationSeconds: flags['node-lease-duration-seconds'],
     restartLeaseDurationSeconds: flags['restart-lease-duration-seconds'],
     leaseThreadAccess: flags['node-lease-thread'] ? node.access : undefined,
@@ -287,16 +310,7 @@ function privatePathsOf(flags: KubeletFlags): readonly string[] {
   const own = (
     ['root-dir', 'kubeconfig', 'bootstrap-kubeconfig', 'cert-dir', 'tls-private-key-file', 'registries'] as const
   ).flatMap((flag) => flags[flag] ?? []);
-  return state === undefined ? own : [...own, state, dirname(state), ...localStatePaths(flags)];
-}
-
-/**
- * Returns the state directories of the user's local clusters, which must stay hidden even in a hostPath volume such as
- * `~:/home`. Returns none on a machine set up by `init` or `join`, where a hostPath volume shows the same files as
- * under containerd.
- */
-function localStatePaths({ 'cluster-state-dir': state }: KubeletFlags): readonly string[] {
-  return state === undefined || existsSync(stateDirectoryAt(state).machine) ? [] : [state, projectsDirectory()];
+  return state === undefined ? own : [...own, state, dirname(state)];
 }
 
 /**

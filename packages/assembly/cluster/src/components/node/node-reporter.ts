@@ -36,19 +36,7 @@ import {
 } from '@flotilla/status/node';
 import { stateDirectoryAt } from '../../state/state-directory.ts';
 import type { RuntimeChoice } from './kubelet-runtime.ts';
-
-export interface NodeReporterOptions {
-  readonly choice: RuntimeChoice;
-  readonly network: NetworkChoice;
-  readonly runtime: NodeRuntime;
-  readonly nodeResolver: () => ResolverSettings;
-  readonly eviction: KubeletOptions['eviction'];
-  readonly flags: Pick<
-    OptionValues<typeof kubeletOptions>,
-    'cluster-state-dir' | 'cluster-dns' | 'cluster-domain' | 'node-log-dir'
-  >;
-  readonly clock: Clock;
-}
+import type { NodeReporterOptions } from './kubelet.ts';
 
 export interface NodeReporter {
   readonly report: (query: URLSearchParams) => Promise<NodeReport | PortReport>;

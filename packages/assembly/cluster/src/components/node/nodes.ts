@@ -2,7 +2,7 @@
 import { OperatingError, type OptionTable } from '@flotilla/base';
 import { simulatedNodesOptions, startSimulatedNodes } from '@flotilla/simulated-nodes';
 import { clientFlags, startWithClient } from '../api-client.ts';
-import { type Daemon, parseLogLevel } from '../../manager/component.ts';
+import { type Daemon, parseLogLevel } from '../../manager/daemon.ts';
 
 const table = { ...simulatedNodesOptions, ...clientFlags } as const satisfies OptionTable;
 

@@ -4,7 +4,8 @@
  */
 import type { ApiClient } from '@flotilla/api-client';
 import { type Clock, type Logger, type Suspects, endAfter, endAll } from '@flotilla/base';
-import type { StartedDaemon } from '../../manager/component.ts';
+import type { StartedDaemon } from '../../manager/daemon.ts';
+import { watchPeers } from '@flotilla/network';
 
 interface SuspectsOptions {
   readonly isEnabled: boolean;
@@ -23,7 +24,7 @@ export async function withSuspects(
   start: (suspects: Suspects | undefined) => Promise<StartedDaemon>,
 ): Promise<StartedDaemon> {
   if (!isEnabled) return start(undefined);
-  const peers = (await import('@flotilla/network')).watchPeers(options);
+  const peers = watchPeers(options);
   const running = await start(peers).catch((error: unknown) => endAfter(error, [() => peers.close()]));
   return { ...running, close: () => endAll([() => running.close(), () => peers.close()]) };
 }
