@@ -1,8 +1,8 @@
 /** Generates the reference pages for the commands from the declarations with which `flotilla` parses its arguments. */
 import type { OptionTable } from '@flotilla/base';
-import { daemons } from '@flotilla/cluster/daemon';
+import { daemons } from '@flotilla/base/daemon';
 import { envtest } from '@flotilla/sdk/envtest';
-import { subcommands as storeSubcommands } from '../../packages/cli/dist/store/store.js';
+import { subcommands as storeSubcommands } from '../../packages/state-store/store-server/dist/daemon/subcommands.js';
 import { createProgram } from '../../packages/cli/dist/program.js';
 import { environmentName } from '../../packages/foundation/base/dist/config/options.js';
 import { code, defaultSentence, listItem, page, sentence } from './markdown.ts';

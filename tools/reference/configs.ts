@@ -5,8 +5,8 @@
 import { type OptionTable, isRecord, parseOptions } from '@flotilla/base';
 import { storeOptionTable } from '@flotilla/store-server';
 import { kubeletOptions } from '@flotilla/kubelet';
-import { storeConfigKeys } from '../../packages/assembly/cluster/dist/components/control-plane/store-config-file.js';
-import { kubeletConfigKeys } from '../../packages/assembly/cluster/dist/components/node/kubelet-config-file.js';
+import { storeConfigKeys } from '../../packages/state-store/store-server/dist/daemon/config-file.js';
+import { kubeletConfigKeys } from '../../packages/node/kubelet/dist/daemon/config-file.js';
 import { clusterConfigSchema } from '../../packages/assembly/local-cluster/dist/config/cluster-config.js';
 import { sharedSettings } from '../../packages/assembly/machines/dist/config/agreement.js';
 import { configuredKubeletOptions } from '../../packages/assembly/machines/dist/config/kubelet-config.js';

@@ -3,9 +3,8 @@
  * commands, so that a daemon's process loads only that daemon.
  */
 import { describeOptions, explainsItself } from '@flotilla/base';
-import { saveCodeCache } from '@flotilla/cluster/code-cache';
-import { type DaemonCommand, daemons, runDaemon } from '@flotilla/cluster/daemon';
-import { preventExitDeadlock } from './exit-deadlock.ts';
+import { preventExitDeadlock, saveCodeCache } from '@flotilla/base/program';
+import { type DaemonCommand, daemons, runDaemon } from '@flotilla/base/daemon';
 import { withHelpFlagLast } from './help-requests.ts';
 
 const envtest: DaemonCommand = {
@@ -22,7 +21,7 @@ async function main(): Promise<number> {
     word === 'store' &&
     (rest[0] === 'restore' || rest[0] === 'recover' || rest[0] === 'snapshot' || rest[0] === 'convert')
   ) {
-    const commands = await import('./store/store.ts');
+    const commands = await import('../../state-store/store-server/dist/daemon/subcommands.js');
     process.stdout.write(
       `${wantsHelp ? commands.describeSubcommand(rest[0]) : await commands[rest[0]](rest.slice(1))}\n`,
     );

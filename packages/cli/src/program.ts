@@ -5,7 +5,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { packageFiles } from '@flotilla/cluster';
-import { daemons } from '@flotilla/cluster/daemon';
+import { daemons } from '@flotilla/base/daemon';
 import { Command } from 'commander';
 import { addAddonsCommands } from './addons/commands.ts';
 import { addBackupCommands } from './backup/commands.ts';

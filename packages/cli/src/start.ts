@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { lendImport } from '@flotilla/base/import-module';
-import { runScript } from '@flotilla/cluster/code-cache';
+import { runScript } from '@flotilla/base/program';
 
 const [word = 'flotilla'] = /^[a-z][a-z-]*$/.exec(process.argv[2] ?? '') ?? [];
 const hasSubcommand = /^[a-z]/.test(process.argv[3] ?? '');

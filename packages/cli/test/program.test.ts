@@ -4,7 +4,7 @@
  */
 import { failure, flotilla, output } from './support/flotilla.ts';
 import { readFileSync } from 'node:fs';
-import { daemons } from '@flotilla/cluster/daemon';
+import { daemons } from '@flotilla/base/daemon';
 import { type Command, CommanderError } from 'commander';
 import t from 'tap';
 import { withHelpFlagLast } from '../dist/help-requests.js';

@@ -19,7 +19,7 @@ import {
   errorMessageOf,
 } from '@flotilla/base';
 import { apiServer } from '@flotilla/cluster/apiserver';
-import type { Daemon } from '@flotilla/cluster/daemon';
+import type { Daemon } from '@flotilla/base/daemon';
 import {
   type EphemeralCluster,
   type EphemeralClusterOptions,

@@ -2,7 +2,6 @@
  * Exports the parts that all types of cluster share: the spec, the planner, the component manager, the state directory
  * and the PKI. README.md lists the package's other entry points.
  */
-export { partitionRequest } from './components/control-plane/store-partition.ts';
 export { type Assembly, type AssemblyOptions, assembleCluster } from './assembly/assemble.ts';
 export { type LaunchContext, launch } from './assembly/launch.ts';
 export { createPlanManager } from './assembly/plan-manager.ts';
@@ -10,11 +9,8 @@ export { runningRecord } from './assembly/running-record.ts';
 export { addonInformer, isAddonOff } from './components/addon-watch.ts';
 export type { ComposeOptions } from './components/addons/compose.ts';
 export type { MulticlusterOptions } from './components/addons/multicluster.ts';
-export { hostEnvironment, tuneForBackup, tuneForKubelet, tuneForSupervisor } from './components/v8-flags.ts';
 export { type IpRoute, queryIp, routedNetworks } from './ip-routes.ts';
 export { type AdminClients, type Component, type ComponentContext, type Shared, adminApi, requireProvided, startComponent } from './manager/component.ts';
-export { type Daemon, daemonOptions } from './manager/daemon.ts';
-export type { ProcessEvent } from './manager/supervised-process.ts';
 export { type PodWait, nodeDirectories, openPodShutdown } from './node-lifecycle/pod-shutdown.ts';
 export {
   resolveConfigFile,
@@ -76,7 +72,6 @@ export {
 } from './plan/planning.ts';
 export { standardComponents } from './plan/standard-components.ts';
 export { type ApiLoadBalancerSpec, type ApiServerSpec, type ClusterSpec, type Machine, type NetworkSpec, type NodeSettings, type RuntimeSpec, type ServerRole, type StoreSpec, type StoreTlsFiles, type Timings, apiServerName, loopback, serviceOffsets } from './spec.ts';
-export { metricsPorts } from './components/metrics-ports.ts';
 export {
   adminKubeconfig,
   currentContextIn,
@@ -85,7 +80,6 @@ export {
   saveForeignEntries,
 } from './state/admin-kubeconfig.ts';
 export { forgetApiServer, rememberApiServers } from './state/api-servers.ts';
-export { readApiServers, splitHostPort } from './components/server-state.ts';
 export { awaitsMemberMigration, checkStateStarts, migrateState } from './migration/format-0-files.ts';
 export { checkStateFormat, developmentStore, isDevelopmentState } from './state/format.ts';
 export {

@@ -9,14 +9,12 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { OperatingError, type OptionTable, createManualClock, seededRandomness, systemClock } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { createDirectory, createRecordingLogger, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createDirectory, createRecordingLogger, describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { assembleCluster } from '../dist/assembly/assemble.js';
-import { daemons } from '../dist/assembly/daemon.js';
+import { daemonOptions, daemons, parseLogLevel, startSupervisedProcess } from '@flotilla/base/daemon';
 import { ephemeralSpec } from '../dist/assembly/ephemeral-cluster.js';
 import { type Component, type Started, adminApi } from '../dist/manager/component.js';
-import { daemonOptions, parseLogLevel } from '../dist/manager/daemon.js';
-import { startSupervisedProcess } from '../dist/manager/supervised-process.js';
 import type { CatalogEntry } from '../dist/plan/catalog.js';
 import { componentContext } from './support/bench.ts';
 

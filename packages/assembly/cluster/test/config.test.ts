@@ -1,6 +1,6 @@
 /** Tests the parts that the config files of local clusters and of machines share. */
 import { checkDocument } from '@flotilla/base/schema';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { apiServerFlagList, checkStoreTimings, parseConfigDocument } from '../dist/config/index.js';
 

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { type Clock, createManualClock, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
 import { startBalancer } from '@flotilla/network';
 import t, { type Test } from 'tap';
-import { type SupervisedProcess, startSupervisedProcess } from '../dist/manager/supervised-process.js';
+import { type SupervisedProcess, startSupervisedProcess } from '@flotilla/base/daemon';
 
 const program = fileURLToPath(new URL('support/accepting-process.js', import.meta.url));
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createMemoryServer } from '@flotilla/api-client';
 import { apiError } from '@flotilla/api-client/test/support/objects';
 import { createManualClock, sleep } from '@flotilla/base';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import type { AdminClients } from '../dist/manager/component.js';
 import { waitForControllers } from '../dist/objects/wait-for-controllers.js';

@@ -1,7 +1,7 @@
 /** Tests the planner with fake catalogs and with the catalog of the in-process test clusters. */
 import t from 'tap';
 import { ephemeralCatalog, ephemeralSpec } from '../dist/assembly/ephemeral-cluster.js';
-import { daemonOptions } from '../dist/manager/daemon.js';
+import { daemonOptions } from '@flotilla/base/daemon';
 import { type CatalogEntry, extendEntry, loadComponent } from '../dist/plan/catalog.js';
 import { planComponents } from '../dist/plan/planner.js';
 import type { ClusterSpec, Supervision } from '../dist/spec.js';

@@ -9,11 +9,7 @@ import { systemClock, systemRandomness } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { daemonEnvironment } from '../dist/assembly/launch.js';
-import {
-  type ProcessEvent,
-  type SupervisedProcess,
-  startSupervisedProcess,
-} from '../dist/manager/supervised-process.js';
+import { type ProcessEvent, type SupervisedProcess, startSupervisedProcess } from '@flotilla/base/daemon';
 import { processIdentity } from '../dist/state/process-identity.js';
 
 const child = fileURLToPath(new URL('support/trivial-child-process.js', import.meta.url));

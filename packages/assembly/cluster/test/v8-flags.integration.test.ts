@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 import t from 'tap';
 
 const run = promisify(execFile);
-const engine = fileURLToPath(new URL('../dist/components/v8-flags.js', import.meta.url));
+const engine = fileURLToPath(new URL('../../../foundation/base/dist/daemon/v8-flags.js', import.meta.url));
 
 /** A script that tunes V8 as a store member does, and then prints the name and nice value of each of its threads. */
 const program = `
@@ -66,7 +66,7 @@ t.test(
 );
 
 t.test("a burst of work does not make a kubelet's young generation grow", async (t) => {
-  const component = new URL('../dist/components/node/kubelet.js', import.meta.url).href;
+  const component = new URL('../../../node/kubelet/dist/daemon/daemon.js', import.meta.url).href;
   const burst = `
     import { getHeapSpaceStatistics } from 'node:v8';
     import { kubelet } from '${component}';

@@ -16,7 +16,7 @@ import { createPod, createReadyNode, listPodNames, mergePatch } from '@flotilla/
 import { createManualClock } from '@flotilla/base';
 import { makeSigningRequest } from '@flotilla/base/certificate-signing-request';
 import { componentContext } from '@flotilla/cluster/test/support/bench';
-import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure, override } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { chooseMachineAddress } from '../dist/sandbox/machine-address.js';
 import { csrApprover } from '../dist/components/csr-approver.js';

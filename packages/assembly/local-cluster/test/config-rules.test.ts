@@ -2,7 +2,7 @@
  * Tests the validation rule of each field in a cluster config, and changing the number of nodes or store members in a
  * config.
  */
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { findUnreachableZone } from '../dist/config/dns-names.js';
 import { parseClusterConfig } from '../dist/config/load.js';

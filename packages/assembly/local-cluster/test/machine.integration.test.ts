@@ -7,7 +7,7 @@ import { chownSync, existsSync, readdirSync, renameSync, statSync, utimesSync } 
 import { join } from 'node:path';
 import { systemClock } from '@flotilla/base';
 import { stateDirectory } from '@flotilla/cluster';
-import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure } from '@flotilla/base/test/support/bench';
 import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { clusterEnvironment, isClusterEnvironment, settlePathVariables } from '../dist/machine/environment.js';

@@ -15,7 +15,7 @@ import { promisify } from 'node:util';
 import { systemClock } from '@flotilla/base';
 import { planComponents, requireProvided, stateDirectoryAt } from '@flotilla/cluster';
 import { componentContext } from '@flotilla/cluster/test/support/bench';
-import { describeFailure, override } from '@flotilla/linux/test/support/bench';
+import { describeFailure, override } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import {
   type NamespacesOptions,

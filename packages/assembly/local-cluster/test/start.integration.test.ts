@@ -19,7 +19,7 @@ import {
   stateDirectory,
   writeRunning,
 } from '@flotilla/cluster';
-import { createDirectory, createFiles, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createDirectory, createFiles, describeFailure } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { portUses } from '../dist/config/cluster-config.js';
 import { parseClusterConfig } from '../dist/config/load.js';

@@ -5,7 +5,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { configMaps, ingressClasses, nodes, revokedNodeKeys, storageClasses } from '@flotilla/api';
 import { systemClock as clock, systemRandomness } from '@flotilla/base';
 import { requireProvided, readRunning, stateDirectory } from '@flotilla/cluster';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { readNodeChanges } from '../dist/config/node-changes.js';
 import { type LocalCluster, type Progress, parseClusterConfig, withLocalCluster } from '../dist/index.js';

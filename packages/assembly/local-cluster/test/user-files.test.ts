@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, w
 import { join } from 'node:path';
 import { systemClock } from '@flotilla/base';
 import { prepareStateDirectory, shippedConfig, stateDirectory } from '@flotilla/cluster';
-import { createDirectory, createFiles, describeFailure, onLinux, override } from '@flotilla/linux/test/support/bench';
+import { createDirectory, createFiles, describeFailure, onLinux, override } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { readNodeChanges, writeNodeChanges } from '../dist/config/node-changes.js';
 import * as local from '../dist/index.js';

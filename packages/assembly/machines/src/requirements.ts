@@ -1,7 +1,7 @@
 /** Lists the ports, programs and directories that a machine needs in order to run a node. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { metricsPorts } from '@flotilla/cluster';
+import { metricsPorts } from '@flotilla/api-client/daemon';
 
 export const cniDirectory = '/etc/cni/net.d';
 

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { openStoreClient } from '@flotilla/cluster/observe';
-import { createDirectory } from '@flotilla/linux/test/support/bench';
+import { createDirectory } from '@flotilla/base/test/support/bench';
 import { startStore, storeSettings } from '@flotilla/store-server';
 import t from 'tap';
 import { openBackupFile, snapshotName } from '../dist/snapshots/backup-file.js';

@@ -10,7 +10,7 @@ import { startStore } from '@flotilla/backup/test/support/store';
 import { createSteppedClock, hour, noon } from '@flotilla/base/test/support/clocks';
 import { writeMachineRecord } from '@flotilla/cluster';
 import type { EtcdClient } from '@flotilla/store-client';
-import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure } from '@flotilla/base/test/support/bench';
 import { Encrypter } from 'age-encryption';
 import t from 'tap';
 import { type Members, packMembers } from '../dist/snapshots/archive.js';

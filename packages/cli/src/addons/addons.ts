@@ -10,9 +10,8 @@ import {
   registryHosting,
 } from '@flotilla/api';
 import { type ApiClient, setAddons, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, assert, systemClock } from '@flotilla/base';
+import { OperatingError, assert, systemClock, textTable } from '@flotilla/base';
 import { type WaitContext, addons, findLastingProblem, stateDirectoryAt } from '@flotilla/cluster';
-import { textTable } from '../terminal/text-table.ts';
 import { withClient } from '../cluster-choice/with-client.ts';
 
 type Waiting = Omit<WaitContext, 'clock'>;

@@ -2,9 +2,8 @@
 import { resolve } from 'node:path';
 import { adminKubeconfig } from '@flotilla/cluster';
 import * as maintenance from '@flotilla/machines/maintenance';
-import { sizeText } from '@flotilla/base';
+import { sizeText, textTable } from '@flotilla/base';
 import { readPassphrase } from '../terminal/passphrase.ts';
-import { textTable } from '../terminal/text-table.ts';
 import { timeText } from '../terminal/units.ts';
 import {
   type ServiceFlags,

@@ -15,12 +15,11 @@ import {
   shortId,
   warnAbout,
 } from '@flotilla/backup';
-import { OperatingError, sizeText, shellWord } from '@flotilla/base';
-import { tuneForBackup } from '@flotilla/cluster';
+import { OperatingError, shellWord, sizeText, textTable } from '@flotilla/base';
+import { tuneForBackup } from '@flotilla/base/daemon';
 import * as maintenance from '@flotilla/machines/maintenance';
 import { type BackupPolicy, changeBackupPolicy } from '@flotilla/volumes';
 import { askYesOrNo } from '../terminal/ask.ts';
-import { textTable } from '../terminal/text-table.ts';
 import { timeText } from '../terminal/units.ts';
 import { describeLostChanges } from './backup.ts';
 import type { ProgramContext } from '../terminal/context.ts';

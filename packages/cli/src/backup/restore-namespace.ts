@@ -1,11 +1,10 @@
 /** Implements `flotilla backup restore-namespace`. */
 import type { NamespaceOutcome, NamespaceRestore } from '@flotilla/backup';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, blankControlCharacters } from '@flotilla/base';
 import { restoreNamespace } from '@flotilla/machines/maintenance';
 import { type StateFlags, machineContext } from '../machine/machine.ts';
 import { askYesOrNo } from '../terminal/ask.ts';
 import type { ProgramContext } from '../terminal/context.ts';
-import { blankControlCharacters } from '../terminal/text-table.ts';
 
 export interface NamespaceRestoreFlags extends StateFlags {
   readonly backup?: string;

@@ -3,24 +3,13 @@
  */
 import { hostname } from 'node:os';
 import { type ApiClient, type KubeconfigOptions, isForbidden, loadKubeconfig, setAddons } from '@flotilla/api-client';
-import {
-  OperatingError,
-  errorCodeOf,
-  createLogger,
-  durationMs,
-  isLoopbackAddress,
-  errorMessageOf,
-  sleep,
-  systemClock,
-  shellWord,
-} from '@flotilla/base';
+import { OperatingError, createLogger, durationMs, errorCodeOf, errorMessageOf, isLoopbackAddress, shellWord, sleep, systemClock, textTable } from '@flotilla/base';
 import { apiServers } from '@flotilla/machines/tokens';
 import { waitForControllers } from '@flotilla/cluster/objects';
 import * as addon from '@flotilla/multicluster';
 import { applyToClusters, deleteFromClusters } from '@flotilla/multicluster/apps';
 import { readManifests } from '@flotilla/cluster/manifests';
 import { ownCommand, pathWord } from '../cluster-choice/hints.ts';
-import { textTable } from '../terminal/text-table.ts';
 import type { CommandWaits } from '../terminal/waits.ts';
 import { withClient } from '../cluster-choice/with-client.ts';
 

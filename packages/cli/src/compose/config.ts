@@ -12,7 +12,7 @@ import {
   selectServices,
   withoutUnusedResources,
 } from '@flotilla/compose/project';
-import { jsonText, printableLines, textTable } from '../terminal/text-table.ts';
+import { jsonText, printableLines, textTable } from '@flotilla/base';
 import { type Invocation, loadInvokedProject } from './session/load.ts';
 import { yamlText } from '../terminal/yaml-text.ts';
 

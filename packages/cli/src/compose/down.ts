@@ -1,5 +1,5 @@
 /** Implements `flotilla compose down` and `flotilla compose rm`. */
-import { unlessAborted } from '@flotilla/base';
+import { blankControlCharacters, unlessAborted } from '@flotilla/base';
 import {
   type FollowedState,
   type ProjectState,
@@ -18,7 +18,6 @@ import {
   withoutUnusedResources,
 } from '@flotilla/compose/project';
 import { askYesOrNo } from '../terminal/ask.ts';
-import { blankControlCharacters } from '../terminal/text-table.ts';
 import { isDryRun } from './session/dry-run.ts';
 import { withoutObjects } from './session/read-only-cluster.ts';
 import { meansTrue } from './booleans.ts';

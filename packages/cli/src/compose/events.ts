@@ -1,8 +1,7 @@
 /** Implements `flotilla compose events` and `wait`. */
 import { dockerOptionsOf } from '@flotilla/api';
-import { OperatingError, sleep, systemClock, unlessAborted } from '@flotilla/base';
+import { OperatingError, blankControlCharacters, jsonText, sleep, systemClock, unlessAborted } from '@flotilla/base';
 import { followState, readState } from '@flotilla/compose/project';
-import { blankControlCharacters, jsonText } from '../terminal/text-table.ts';
 import { type Run, followRuns, listRuns } from './container/runs.ts';
 import { down } from './down.ts';
 import { parseTimeFlag } from './logs.ts';

@@ -5,7 +5,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { type Pod, isPaused } from '@flotilla/api';
-import { OperatingError, allEnded, errorMessageOf, unlessAborted, shellWord } from '@flotilla/base';
+import { OperatingError, allEnded, blankControlCharacters, errorMessageOf, shellWord, unlessAborted } from '@flotilla/base';
 import type { StackService } from '@flotilla/compose';
 import {
   type FollowedState,
@@ -25,7 +25,6 @@ import {
   translate,
   withPreStartHook,
 } from '@flotilla/compose/project';
-import { blankControlCharacters } from '../terminal/text-table.ts';
 import { runInPod, runningPods } from './container/exec.ts';
 import { logs } from './logs.ts';
 import { type Session, awaitServices, reportService } from './session/session.ts';

@@ -1,7 +1,6 @@
 /** Implements `flotilla compose ls`, which lists the compose projects in the cluster. */
-import { OperatingError, errorMessageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf, jsonText, textTable } from '@flotilla/base';
 import { listProjects } from '@flotilla/compose/project';
-import { jsonText, textTable } from '../terminal/text-table.ts';
 import { type ClusterRequest, withProjectCluster } from './session/project-cluster.ts';
 import { listReplicas } from './ps.ts';
 

@@ -6,16 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import { homedir } from 'node:os';
 import type { Pod } from '@flotilla/api';
-import {
-  OperatingError,
-  errorCodeOf,
-  errorMessageOf,
-  markHandled,
-  sleep,
-  systemClock,
-  unlessAborted,
-  shellWord,
-} from '@flotilla/base';
+import { OperatingError, blankControlCharacters, errorCodeOf, errorMessageOf, markHandled, shellWord, sleep, systemClock, unlessAborted } from '@flotilla/base';
 import type { StackService } from '@flotilla/compose';
 import {
   type FollowedState,
@@ -35,7 +26,6 @@ import {
   translate,
   withServices,
 } from '@flotilla/compose/project';
-import { blankControlCharacters } from '../terminal/text-table.ts';
 import { type Images, ensureImages } from './images/build.ts';
 import { withoutProgress } from './actions.ts';
 import { forwardSignals } from './container/attach.ts';

@@ -1,5 +1,5 @@
 /** Implements `flotilla compose up` and `flotilla compose watch`. */
-import { OperatingError, errorMessageOf, unlessAborted } from '@flotilla/base';
+import { OperatingError, blankControlCharacters, errorMessageOf, unlessAborted } from '@flotilla/base';
 import {
   type FollowedState,
   type Project,
@@ -19,7 +19,6 @@ import {
   translate,
   withServices,
 } from '@flotilla/compose/project';
-import { blankControlCharacters } from '../terminal/text-table.ts';
 import { type Images, ensureImages } from './images/build.ts';
 import { chooseOrphansToRemove, previewRemoval, settleOrphans } from './down.ts';
 import { isDryRun } from './session/dry-run.ts';

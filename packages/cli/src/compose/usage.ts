@@ -1,9 +1,8 @@
 /** Implements `flotilla compose top` and `stats`, which show the processes of replicas and the resources that they use. */
 import { keyOf } from '@flotilla/api-client';
-import { OperatingError, sleep, systemClock } from '@flotilla/base';
+import { OperatingError, sleep, systemClock, textTable } from '@flotilla/base';
 import { readUsage } from '@flotilla/capacity';
 import { listReplicasOf, readState } from '@flotilla/compose/project';
-import { textTable } from '../terminal/text-table.ts';
 import { listRunningReplicas, runInPod, runningPods } from './container/exec.ts';
 import { formatRows } from '../terminal/row-format.ts';
 import { servicesInCluster } from './session/selection.ts';

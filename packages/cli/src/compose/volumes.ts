@@ -7,7 +7,7 @@ import {
   readState,
   removeVolumes,
 } from '@flotilla/compose/project';
-import { textTable } from '../terminal/text-table.ts';
+import { textTable } from '@flotilla/base';
 import { isDryRun } from './session/dry-run.ts';
 import { formatRows } from '../terminal/row-format.ts';
 import type { Session } from './session/session.ts';

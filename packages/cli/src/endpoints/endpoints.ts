@@ -1,7 +1,7 @@
 /** `flotilla endpoints`: prints what a gRPC client needs to reach the store and the API server as the administrator. */
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, jsonText } from '@flotilla/base';
 import {
   type RunningCluster,
   type StateDirectory,
@@ -13,7 +13,6 @@ import {
   checkStateFormat,
 } from '@flotilla/cluster';
 import { type ClusterChoice, chooseMachine, chooseRunning } from '../cluster-choice/choose-cluster.ts';
-import { jsonText } from '../terminal/text-table.ts';
 
 export interface EndpointsFlags extends ClusterChoice {
   readonly output: 'env' | 'json';

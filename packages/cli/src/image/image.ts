@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable, addAbortSignal } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { OperatingError, errorCodeOf, systemClock, writeOutputFile } from '@flotilla/base';
+import { OperatingError, errorCodeOf, systemClock, textTable, writeOutputFile } from '@flotilla/base';
 import { isServer } from '@flotilla/cluster';
 import type * as machine from '@flotilla/machines';
 import {
@@ -23,7 +23,6 @@ import {
   readRegistrySettings,
   writeArchive,
 } from '@flotilla/oci';
-import { textTable } from '../terminal/text-table.ts';
 import {
   type ClusterChoice,
   chooseMachine,

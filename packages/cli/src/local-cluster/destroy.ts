@@ -1,7 +1,7 @@
 /** `flotilla destroy`: stops a local cluster, and removes its state. */
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { OperatingError, errorMessageOf, systemClock, shellWord } from '@flotilla/base';
+import { OperatingError, errorMessageOf, shellWord, systemClock, textTable } from '@flotilla/base';
 import { type PodWait, type StateDirectory, readRunning, saveForeignEntries } from '@flotilla/cluster';
 import {
   isSharedCluster,
@@ -14,7 +14,6 @@ import {
 import { destroyState } from '@flotilla/local-cluster/destroy';
 import { confirmLoss } from '../terminal/ask.ts';
 import type { ProgramContext } from '../terminal/context.ts';
-import { textTable } from '../terminal/text-table.ts';
 import { ownCommand, pathWord, stateFlag } from '../cluster-choice/hints.ts';
 import { refuseConflict } from '../cluster-choice/project-conflicts.ts';
 import { clusterName, describePlace, localClusters, projectPath, shellDirectory } from '../cluster-choice/project.ts';

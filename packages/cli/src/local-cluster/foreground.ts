@@ -16,8 +16,9 @@ import {
   shellWord,
 } from '@flotilla/base';
 import { nodeCopyVariable } from '@flotilla/base/child-process';
-import { prepareStateDirectory, readRunning, tuneForSupervisor } from '@flotilla/cluster';
-import { saveCodeCache } from '@flotilla/cluster/code-cache';
+import { prepareStateDirectory, readRunning } from '@flotilla/cluster';
+import { tuneForSupervisor } from '@flotilla/base/daemon';
+import { saveCodeCache } from '@flotilla/base/program';
 import {
   AlreadyUpError,
   type LocalCluster,

@@ -1,12 +1,11 @@
 /** Implements `flotilla list`, which lists the user's local clusters from all projects. */
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
-import { shellWord } from '@flotilla/base';
+import { jsonText, shellWord, textTable } from '@flotilla/base';
 import { type StateDirectory, projectMarker, readRunning } from '@flotilla/cluster';
 import { kubeconfigContextName, listedClusters, projectOfCluster, clusterUserService } from '@flotilla/local-cluster';
 import { ownCommand, stateFlag } from '../cluster-choice/hints.ts';
 import { localClusters } from '../cluster-choice/project.ts';
-import { jsonText, textTable } from '../terminal/text-table.ts';
 
 export interface ListFlags {
   readonly stateDir: string;

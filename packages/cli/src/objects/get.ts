@@ -1,5 +1,5 @@
 /** Implements `flotilla get`, whose output matches that of `kubectl get`. */
-import { OperatingError, errorMessageOf } from '@flotilla/base';
+import { OperatingError, blankControlCharacters, errorMessageOf, jsonText, textTable } from '@flotilla/base';
 import {
   type Fields,
   type KubeConnection,
@@ -8,7 +8,6 @@ import {
   bodyOrThrow,
   stringOrEmpty,
 } from '@flotilla/cluster/kube';
-import { blankControlCharacters, jsonText, textTable } from '../terminal/text-table.ts';
 import { type Scope, type Target, readMetadataFields, targetPath, qualifiedKind, resolveTargets } from './targets.ts';
 import { yamlText } from '../terminal/yaml-text.ts';
 

@@ -16,7 +16,7 @@ import {
   podTargetKeys,
   verticalPodAutoscalers,
 } from '@flotilla/capacity';
-import { textTable } from '../terminal/text-table.ts';
+import { textTable } from '@flotilla/base';
 import { withClient } from '../cluster-choice/with-client.ts';
 
 const columns = ['POD', 'CONTAINER', 'CPU', 'REQUEST', 'RECOMMENDED', 'MEMORY', 'REQUEST', 'RECOMMENDED'];

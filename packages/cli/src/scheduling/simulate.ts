@@ -21,7 +21,7 @@ import {
 } from '@flotilla/api';
 import { createMemoryServer, keyOf } from '@flotilla/api-client';
 import { foreseeingKinds } from '@flotilla/apiserver';
-import { OperatingError, isRecord, errorMessageOf, seededRandomness } from '@flotilla/base';
+import { OperatingError, errorMessageOf, isRecord, jsonText, seededRandomness } from '@flotilla/base';
 import {
   type Change,
   type ClusterSnapshot,
@@ -35,7 +35,6 @@ import { readManifests } from '@flotilla/cluster/manifests';
 import { mostFurtherPods, simulationPicture, simulationTables } from './simulation-view.ts';
 import { withClient } from '../cluster-choice/with-client.ts';
 import { workloadPods } from './workload-pods.ts';
-import { jsonText } from '../terminal/text-table.ts';
 
 export interface SimulateOptions {
   readonly source: { readonly kubeconfig: string } | { readonly file: string };

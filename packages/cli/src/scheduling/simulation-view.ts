@@ -1,6 +1,6 @@
 /** Formats the result of `flotilla simulate` for a terminal, as tables or as bar charts of the nodes' usage. */
 import type { Compaction, Failure, NodeUsage, Outcome, Simulation } from '@flotilla/scheduler';
-import { textTable } from '../terminal/text-table.ts';
+import { textTable } from '@flotilla/base';
 
 /** The upper limit when the simulation counts how many additional pods would still fit. */
 export const mostFurtherPods = 10_000;

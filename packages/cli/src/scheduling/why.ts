@@ -13,7 +13,7 @@ import {
   readSnapshot,
   buildNodeTable,
 } from '@flotilla/scheduler';
-import { textTable } from '../terminal/text-table.ts';
+import { textTable } from '@flotilla/base';
 import { withClient } from '../cluster-choice/with-client.ts';
 
 interface Asked {

@@ -3,7 +3,7 @@
  */
 import { faultTolerance } from '@flotilla/machines';
 import type { ClusterStatus } from '@flotilla/machines/maintenance';
-import { textTable } from '../terminal/text-table.ts';
+import { textTable } from '@flotilla/base';
 import { timeText } from '../terminal/units.ts';
 import { electionTable } from '../view/elections.ts';
 import { renderFindings } from '../view/findings.ts';

@@ -1,7 +1,6 @@
 /** Asks the user before a command does something that can't be undone. */
 import { createInterface } from 'node:readline';
-import { OperatingError } from '@flotilla/base';
-import { printableLines } from './text-table.ts';
+import { OperatingError, printableLines } from '@flotilla/base';
 
 export interface Loss {
   /** Names what is destroyed and where it belongs. It completes the sentence "this would …". */

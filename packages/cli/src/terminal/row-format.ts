@@ -1,6 +1,5 @@
 /** Implements Docker's `--format` for commands that list things: `table`, `json`, or a template that names fields. */
-import { OperatingError } from '@flotilla/base';
-import { jsonText, printableLines, textTable } from './text-table.ts';
+import { OperatingError, jsonText, printableLines, textTable } from '@flotilla/base';
 
 type Row = Readonly<Record<string, unknown>>;
 

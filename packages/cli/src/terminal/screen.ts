@@ -2,7 +2,7 @@
  * The output of a command: plain messages, and the live view. The live view is drawn on the terminal's alternate
  * screen, as `top` does. That screen has no scrollback, so redraws, key presses and resizes leave nothing behind.
  */
-import { printableLines } from './text-table.ts';
+import { printableLines } from '@flotilla/base';
 
 export interface Screen {
   readonly isTerminal: boolean;

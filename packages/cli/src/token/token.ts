@@ -1,9 +1,8 @@
 /** Implements `flotilla token create`, `list` and `revoke`. Each function returns the text to print. */
-import { OperatingError, durationMs, durationProblem } from '@flotilla/base';
+import { OperatingError, durationMs, durationProblem, textTable } from '@flotilla/base';
 import type { WaitContext } from '@flotilla/cluster';
 import type { MachineRole } from '@flotilla/machines';
 import { checkJoinable, createJoinString, listTokens, revokeToken } from '@flotilla/machines/tokens';
-import { textTable } from '../terminal/text-table.ts';
 import { timeText } from '../terminal/units.ts';
 import { withClient } from '../cluster-choice/with-client.ts';
 

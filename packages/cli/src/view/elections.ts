@@ -5,7 +5,7 @@
 import { type ElectionStatus, electionProblem } from '@flotilla/api';
 import type { RunningProcess } from '@flotilla/cluster';
 import type { ClusterView } from '@flotilla/cluster/observe';
-import { blankControlCharacters, textTable } from '../terminal/text-table.ts';
+import { blankControlCharacters, textTable } from '@flotilla/base';
 
 /**
  * Returns the view's elections, with a holder marked as disconnected if its process is not running. The supervisor may

@@ -1,6 +1,6 @@
 /** Formats the findings of `flotilla status` as text: each problem's cause, with its remedy on the next line. */
 import { type Finding, type StatusReport, describeCoverage, isWorkloadFinding } from '@flotilla/api/findings';
-import { blankControlCharacters, jsonText } from '../terminal/text-table.ts';
+import { blankControlCharacters, jsonText } from '@flotilla/base';
 
 export interface ShownStatus extends StatusReport {
   /** The findings and the tables as human-readable text. */

@@ -3,7 +3,7 @@
  * `flotilla up` without a terminal.
  */
 import type { RunningProcess } from '@flotilla/cluster';
-import { blankControlCharacters, textTable } from '../terminal/text-table.ts';
+import { blankControlCharacters, textTable } from '@flotilla/base';
 import type { ClusterView, PodView } from '@flotilla/cluster/observe';
 import { currentElections, electionTable, leaderText } from './elections.ts';
 

@@ -4,7 +4,7 @@
  * `flotilla status` shows everything.
  */
 import { builtinElections } from '@flotilla/api';
-import { textTable } from '../terminal/text-table.ts';
+import { textTable } from '@flotilla/base';
 import type { RunningProcess } from '@flotilla/cluster';
 import type { ClusterView, PodView } from '@flotilla/cluster/observe';
 import { currentElections, electionProblems, leadershipText } from './elections.ts';

@@ -3,7 +3,7 @@
  * archive.
  */
 import { StringDecoder } from 'node:string_decoder';
-import { OperatingError, sizeText, systemClock } from '@flotilla/base';
+import { OperatingError, blankControlCharacters, jsonText, sizeText, systemClock, textTable } from '@flotilla/base';
 import { createNamedVolume } from '@flotilla/compose/project';
 import {
   type ClaimInfo,
@@ -22,7 +22,6 @@ import {
 } from '@flotilla/volumes';
 import { connectionTo } from '@flotilla/cluster/kube';
 import type { KubeconfigOptions } from '@flotilla/api-client';
-import { blankControlCharacters, jsonText, textTable } from '../terminal/text-table.ts';
 import { timeText } from '../terminal/units.ts';
 import { type KubeconfigChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import { withClient } from '../cluster-choice/with-client.ts';

@@ -1,8 +1,8 @@
 /** Tests single steps of `flotilla chaos`. The test's own process plays the leader, and its signals are only recorded. */
 import '../support/home.ts';
 import { errorCodeOf, errorMessageOf } from '@flotilla/base';
-import { partitionRequest } from '@flotilla/cluster';
-import { override } from '@flotilla/linux/test/support/bench';
+import { partitionRequest } from '@flotilla/store-server/daemon';
+import { override } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { createFastClock } from '../support/clock.ts';
 

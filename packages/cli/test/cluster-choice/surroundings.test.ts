@@ -4,7 +4,7 @@ import fs, { mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { dirname } from 'node:path';
 import { shippedConfig } from '@flotilla/cluster';
-import { override } from '@flotilla/linux/test/support/bench';
+import { override } from '@flotilla/base/test/support/bench';
 import { claimProject, sharedClusterBase } from '@flotilla/local-cluster';
 import t, { type Test } from 'tap';
 import { addCluster, addMachine, markUp, recordProject } from '../support/clusters.ts';

@@ -4,7 +4,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { chmodSync, readFileSync, readlinkSync, statSync, symlinkSync, utimesSync } from 'node:fs';
 import { pods } from '@flotilla/api';
 import { until } from '@flotilla/base/test/support/until';
-import { onLinux } from '@flotilla/linux/test/support/bench';
+import { onLinux } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { container, endExec, serveProject } from '../support/compose.ts';
 import { emptyHome, home, write } from '../support/home.ts';

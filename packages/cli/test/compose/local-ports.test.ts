@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { systemClock } from '@flotilla/base';
 import type { ServiceState } from '@flotilla/compose/project';
-import { override } from '@flotilla/linux/test/support/bench';
+import { override } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { checkLocalPorts, withPortsReleased } from '../../dist/compose/session/local-machine.js';
 import { createFastClock } from '../support/clock.ts';

@@ -4,7 +4,7 @@ import { copyFileSync } from 'node:fs';
 import { until } from '@flotilla/base/test/support/until';
 import { toObjectName } from '@flotilla/compose';
 import { oneOffKey } from '@flotilla/compose/project';
-import { override } from '@flotilla/linux/test/support/bench';
+import { override } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { findLoweredLimits } from '../../dist/compose/session/local-machine.js';
 import type { TestApi } from '../support/api.ts';

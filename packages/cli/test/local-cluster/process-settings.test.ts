@@ -1,6 +1,6 @@
 /** Tests that a cluster inherits neither the Node options nor the umask of the user's shell. */
 import { emptyHome, write } from '../support/home.ts';
-import { override } from '@flotilla/linux/test/support/bench';
+import { override } from '@flotilla/base/test/support/bench';
 import { Command } from 'commander';
 import t from 'tap';
 import { restartInClusterEnvironment } from '../../dist/local-cluster/clean-restart.js';

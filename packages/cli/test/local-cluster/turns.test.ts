@@ -4,7 +4,7 @@ import { readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { systemClock } from '@flotilla/base';
 import { shippedConfig } from '@flotilla/cluster';
-import { override } from '@flotilla/linux/test/support/bench';
+import { override } from '@flotilla/base/test/support/bench';
 import { findLockHolders, lockCluster, sharedClusterBase } from '@flotilla/local-cluster';
 import { Command } from 'commander';
 import t from 'tap';

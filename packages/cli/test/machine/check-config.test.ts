@@ -2,7 +2,7 @@
 import { failure, output } from '../support/flotilla.ts';
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
-import { override } from '@flotilla/linux/test/support/bench';
+import { override } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { addMachine } from '../support/clusters.ts';
 import { emptyHome, home, write } from '../support/home.ts';

@@ -9,7 +9,7 @@ import { startStore } from '@flotilla/backup/test/support/store';
 import { addClaim, answerVolumeCall, directoryName } from '@flotilla/backup/test/support/volumes';
 import { createReadyNode } from '@flotilla/api-client/test/support/objects';
 import { ensureClusterCertificates } from '@flotilla/cluster';
-import { onLinux, override } from '@flotilla/linux/test/support/bench';
+import { onLinux, override } from '@flotilla/base/test/support/bench';
 import { keeper } from '@flotilla/volumes/test/support/volume-cluster';
 import t, { type Test } from 'tap';
 import { type Sent, type TestApi, serveApi } from '../support/api.ts';

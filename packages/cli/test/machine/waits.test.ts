@@ -1,6 +1,6 @@
 /** Tests how the commands of a machine use `--timeout` and the reports of long waits. */
 import { home } from '../support/home.ts';
-import { override } from '@flotilla/linux/test/support/bench';
+import { override } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 
 const { leave, withService } = await import('../../dist/machine/machine.js');

@@ -6,7 +6,7 @@ import { failure, flotilla, output, rows } from '../support/flotilla.ts';
 import { copyFileSync } from 'node:fs';
 import { addonSettings, configMaps, pods, registryHosting, registryHostingData } from '@flotilla/api';
 import { systemClock } from '@flotilla/base';
-import { override } from '@flotilla/linux/test/support/bench';
+import { override } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { buildListObject, pod, refuse, serveApi, warning } from '../support/api.ts';
 import { addMachine } from '../support/clusters.ts';

@@ -7,7 +7,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { type StateDirectory, prepareStateDirectory, processIdentity, stateDirectory } from '@flotilla/cluster';
-import { override } from '@flotilla/linux/test/support/bench';
+import { override } from '@flotilla/base/test/support/bench';
 import type { Test } from 'tap';
 
 /**

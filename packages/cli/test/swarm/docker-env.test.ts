@@ -4,7 +4,7 @@ import { mkdirSync, symlinkSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
 import { dirname } from 'node:path';
 import { systemClock } from '@flotilla/base';
-import { override } from '@flotilla/linux/test/support/bench';
+import { override } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { dockerSocketPath, serveEngine } from '../../dist/swarm/docker-env.js';
 import { serveProject } from '../support/compose.ts';

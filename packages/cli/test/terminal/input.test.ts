@@ -8,7 +8,7 @@ import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { OperatingError, createManualClock, sizeText } from '@flotilla/base';
 import { Command } from 'commander';
-import { override } from '@flotilla/linux/test/support/bench';
+import { override } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { home, write } from '../support/home.ts';
 

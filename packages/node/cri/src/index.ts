@@ -13,36 +13,7 @@ export {
   type SharedSource,
 } from './cri-images.ts';
 export type { ContainerStats, StatsService } from './cri-stats.ts';
-export { sharedLimitsAnnotation } from './cri.ts';
-export type {
-  CallOptions,
-  Container,
-  ContainerConfig,
-  ContainerEventResponse,
-  ContainerEventType,
-  ContainerFilter,
-  ContainerNetwork,
-  Rlimit,
-  ContainerState,
-  ContainerStatus,
-  DNSConfig,
-  ExecSyncResponse,
-  IDMapping,
-  KeyValue,
-  LinuxContainerResources,
-  NamespaceOption,
-  PodSandbox,
-  PodSandboxConfig,
-  PodSandboxFilter,
-  PodSandboxMetadata,
-  PodSandboxState,
-  PodSandboxStatus,
-  PortMapping,
-  RuntimeService,
-  SecurityProfile,
-  UserFiles,
-  UserNamespaceOption,
-} from './cri.ts';
+export { type CallOptions, type Container, type ContainerConfig, type ContainerEventResponse, type ContainerEventType, type ContainerFilter, type ContainerNetwork, type ContainerState, type ContainerStatus, type DNSConfig, type ExecSyncResponse, type IDMapping, type KeyValue, type LinuxContainerResources, type NamespaceOption, type PodSandbox, type PodSandboxConfig, type PodSandboxFilter, type PodSandboxMetadata, type PodSandboxState, type PodSandboxStatus, type PortMapping, type Rlimit, type RuntimeService, type SecurityProfile, type UserFiles, type UserNamespaceOption, sharedLimitsAnnotation } from './cri.ts';
 export { type LogStream, parseEntry } from './logs/cri-log.ts';
 export { type LogRequest, readLog } from './logs/read-log.ts';
 export {
@@ -54,7 +25,6 @@ export {
   watchDirectory,
 } from './logs/log-files.ts';
 export type { FileOwners, NodeRuntime, RuntimeNotice } from './node-runtime.ts';
-export { type SpdySession, errorStreamMaxBytes, spdySession, SpdyStream } from './spdy/session.ts';
 export type { ConnectedProgram, StreamingService, TerminalSize } from './streaming.ts';
 export { sysctlNamespaceOf } from './sysctls.ts';
 export type { Device, Mount, MountPropagation } from './cri-mounts.ts';

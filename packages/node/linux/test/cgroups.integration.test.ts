@@ -25,7 +25,7 @@ import {
   removeCgroup,
   writeCgroupFile,
 } from '@flotilla/linux';
-import { type FileTable, createDirectory, createFiles } from './support/bench.ts';
+import { type FileTable, createDirectory, createFiles } from '@flotilla/base/test/support/bench';
 
 const options = onOwnMachine();
 

@@ -30,7 +30,7 @@ import {
   userNamespaceOf,
   usermodCommand,
 } from '@flotilla/linux';
-import { createDirectory, createFiles, describeFailure, override } from './support/bench.ts';
+import { createDirectory, createFiles, describeFailure, override } from '@flotilla/base/test/support/bench';
 
 const options = onOwnMachine();
 const allIds = '         0          0 4294967295\n';

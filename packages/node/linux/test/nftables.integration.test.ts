@@ -10,7 +10,7 @@ import { createManualClock, systemClock } from '@flotilla/base';
 import { listChildProcesses, createTableKeeper, runNft, tableRemoval, tableReplacement } from '@flotilla/linux';
 import { isOwnSender } from '../dist/nftables/nft.js';
 import { followTableChanges } from '../dist/nftables/table-changes.js';
-import { createRecordingLogger, describeFailure, override } from './support/bench.ts';
+import { createRecordingLogger, describeFailure, override } from '@flotilla/base/test/support/bench';
 
 const options = onOwnMachine('nft');
 

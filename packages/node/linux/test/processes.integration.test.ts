@@ -33,7 +33,7 @@ import {
   signalGroup,
 } from '@flotilla/linux';
 import { findExiting, listThreadIds } from '../dist/process-table.js';
-import { type FileTable, createFiles, idleScript, override, startScript } from './support/bench.ts';
+import { type FileTable, createFiles, idleScript, override, startScript } from '@flotilla/base/test/support/bench';
 
 const options = onOwnMachine();
 const gonePid = 4_194_303;

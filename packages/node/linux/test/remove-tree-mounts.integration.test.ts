@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, mkdtempSync, promises, readdirSync } from 'node:
 import { syncBuiltinESMExports } from 'node:module';
 import t from 'tap';
 import { removeTree } from '@flotilla/linux';
-import { createFiles } from './support/bench.ts';
+import { createFiles } from '@flotilla/base/test/support/bench';
 
 const options = onOwnMachine();
 // Perl is hidden for the whole file, because a process looks for it only once.

@@ -18,7 +18,7 @@ import {
   peerUid,
   wildcardListeners,
 } from '@flotilla/linux';
-import { createDirectory, idleScript, override, startScript } from './support/bench.ts';
+import { createDirectory, idleScript, override, startScript } from '@flotilla/base/test/support/bench';
 
 const options = onOwnMachine();
 const longName = 'long'.repeat(40);

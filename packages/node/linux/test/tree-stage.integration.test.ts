@@ -8,7 +8,7 @@ import { needs } from '@flotilla/base/test/support/machine-abilities';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { checksumTree, packInstant, unpackTree, whileFrozen } from '../dist/index.js';
-import { createDirectory } from './support/bench.ts';
+import { createDirectory } from '@flotilla/base/test/support/bench';
 
 const { signal } = new AbortController();
 const onLinux = needs('Linux', 'GNU tar');

@@ -4,7 +4,7 @@ import { machineHas, needs } from '@flotilla/base/test/support/machine-abilities
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { mountNamespacePeers, findUnlinkedFiles } from '@flotilla/linux';
-import { createDirectory, idleScript, startScript } from './support/bench.ts';
+import { createDirectory, idleScript, startScript } from '@flotilla/base/test/support/bench';
 
 const outliveMainThread = `import ctypes, sys, tempfile, threading
 held = tempfile.TemporaryFile(buffering=0)

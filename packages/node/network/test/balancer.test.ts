@@ -4,8 +4,9 @@ import { once } from 'node:events';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { createManualClock } from '@flotilla/base';
-import { createRecordingLogger } from '@flotilla/linux/test/support/bench';
-import { type Acceptor, startBalancer } from '@flotilla/network';
+import { createRecordingLogger } from '@flotilla/base/test/support/bench';
+import { type Acceptor } from '@flotilla/base/daemon';
+import { startBalancer } from '@flotilla/network';
 import { awaitEnd, connectTo, owned, receive, startServer } from './support/sockets.ts';
 
 /**

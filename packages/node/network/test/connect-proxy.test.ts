@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { type DialTarget, dialTcp } from '@flotilla/base';
-import { createDirectory, createRecordingLogger } from '@flotilla/linux/test/support/bench';
+import { createDirectory, createRecordingLogger } from '@flotilla/base/test/support/bench';
 import { startConnectProxy } from '@flotilla/network';
 import { awaitEnd, owned, receive, squeezeBudget, startServer } from './support/sockets.ts';
 

@@ -6,7 +6,7 @@ import { type AddressInfo, type Socket, createConnection, createServer } from 'n
 import { text } from 'node:stream/consumers';
 import { createManualClock, silentLogger, systemClock } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { createRecordingLogger } from '@flotilla/linux/test/support/bench';
+import { createRecordingLogger } from '@flotilla/base/test/support/bench';
 import { type Forwarder, startForwarder } from '@flotilla/network';
 import t, { type Test } from 'tap';
 import { awaitEnd, connectTo, findClosedPort, receive, squeezeBudget, startServer } from './support/sockets.ts';

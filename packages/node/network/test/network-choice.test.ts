@@ -1,6 +1,6 @@
 /** Tests `chooseNetwork`, which decides from the kubelet's flags how pods are connected. */
 import t, { type Test } from 'tap';
-import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure, override } from '@flotilla/base/test/support/bench';
 import { chooseNetwork } from '@flotilla/network';
 
 type Flags = Parameters<typeof chooseNetwork>[0];

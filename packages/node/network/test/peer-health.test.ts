@@ -4,7 +4,7 @@ import t, { type Test } from 'tap';
 import { type Node, nodes } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { type Dial, createManualClock } from '@flotilla/base';
-import { createRecordingLogger } from '@flotilla/linux/test/support/bench';
+import { createRecordingLogger } from '@flotilla/base/test/support/bench';
 import { answersProbe, placeOnly, watchPeers } from '@flotilla/network';
 import { createNode } from './support/nodes.ts';
 

@@ -6,7 +6,7 @@ import t, { type Test } from 'tap';
 import { type Node, type Pod, nodes } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { createManualClock, createTaskGroup } from '@flotilla/base';
-import { createFiles, createRecordingLogger } from '@flotilla/linux/test/support/bench';
+import { createFiles, createRecordingLogger } from '@flotilla/base/test/support/bench';
 import { type PodRouteSettings, createPodRoutes } from '@flotilla/network';
 import {
   asRootOfNode as options,

@@ -3,7 +3,7 @@
  */
 import type { PersistentVolumeClaim, Pod } from '@flotilla/api';
 import { day, hour, minute, noon } from '@flotilla/base/test/support/clocks';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { type Backup, type Subject, filterByCluster, parseCatalog } from '../dist/repository/catalog.js';
 import { chooseClaimBackup, chooseClusterBackups } from '../dist/repository/choice.js';

@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { OperatingError } from '@flotilla/base';
 import { createSteppedClock, minute, noon } from '@flotilla/base/test/support/clocks';
-import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { type RepositoryAccess, readRepositoryAccess, redactSecrets } from '../dist/repository/access.js';
 import { retryWhileLocked } from '../dist/repository/locks.js';

@@ -28,7 +28,7 @@ import { createManualClock } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
 import { createSteppedClock, hour, noon } from '@flotilla/base/test/support/clocks';
 import { until } from '@flotilla/base/test/support/until';
-import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure } from '@flotilla/base/test/support/bench';
 import { changeBackupPolicy, claimBackupFindings, listClaims } from '@flotilla/volumes';
 import t, { type Test } from 'tap';
 import { WebSocketServer } from 'ws';

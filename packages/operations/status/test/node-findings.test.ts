@@ -3,7 +3,7 @@ import { readdirSync, writeFileSync } from 'node:fs';
 import type { Lease, Node } from '@flotilla/api';
 import { formatStarvation, startProcessorMeter } from '@flotilla/api-client/renewal';
 import { createManualClock } from '@flotilla/base';
-import { createDirectory } from '@flotilla/linux/test/support/bench';
+import { createDirectory } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { sortFindings } from '../dist/checks.js';
 import { createDiskWriter } from '../dist/disk-writes.js';

@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { nodes, persistentVolumeClaims, persistentVolumes, pods, readHold, sharedVolumeLabel } from '@flotilla/api';
 import { apiError, mergePatch, patchStatus, setNodeReady } from '@flotilla/api-client/test/support/objects';
-import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure, override } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { changeVolume } from '../dist/change-volume.js';
 import {

@@ -10,7 +10,7 @@ import {
   patchStatus,
   setNodeReady,
 } from '@flotilla/api-client/test/support/objects';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { type Replacement, moveClaim, replaceClaim, resetClaim } from '../dist/index.js';
 import { type VolumeCluster, createVolumeCluster, data, failing, holdKey, keeper } from './support/volume-cluster.ts';

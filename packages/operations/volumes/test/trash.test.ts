@@ -1,7 +1,7 @@
 /** Tests the commands for the trash and for unreferenced directories, and the findings about disks. */
 import { claimMetadataAnnotation, persistentVolumeClaims, statefulSets } from '@flotilla/api';
 import { create, mergePatch, patchStatus } from '@flotilla/api-client/test/support/objects';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import {
   blockUncoveredClaims,

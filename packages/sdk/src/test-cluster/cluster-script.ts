@@ -4,7 +4,7 @@
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { errorCodeOf, errorMessageOf } from '@flotilla/base';
-import { saveCodeCache } from '@flotilla/cluster/code-cache';
+import { saveCodeCache } from '@flotilla/base/program';
 import { type EphemeralCluster, startEphemeralCluster } from '@flotilla/cluster/ephemeral';
 import { untilAccountExists } from './default-account.ts';
 import type { ClusterHost } from './methods.ts';

@@ -3,6 +3,6 @@
  * when a test blocks its event loop or uses fake timers. The cluster's script is loaded through V8's code cache.
  */
 import { fileURLToPath } from 'node:url';
-import { runScript } from '@flotilla/cluster/code-cache';
+import { runScript } from '@flotilla/base/program';
 
 runScript(fileURLToPath(new URL('./cluster-script.cjs', import.meta.url)));

@@ -17,7 +17,7 @@ import {
   systemRandomness,
 } from '@flotilla/base';
 import { stateDirectory } from '@flotilla/cluster';
-import { saveCodeCache } from '@flotilla/cluster/code-cache';
+import { saveCodeCache } from '@flotilla/base/program';
 import {
   type LocalCluster,
   clusterUmask,

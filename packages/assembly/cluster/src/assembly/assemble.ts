@@ -3,9 +3,8 @@
  * of cluster is started through this file.
  */
 import { OperatingError, markHandled } from '@flotilla/base';
-import type { Demand } from '../manager/daemon.ts';
+import type { Demand, ProcessControl, ProcessEvent } from '@flotilla/base/daemon';
 import type { Outputs, Shared } from '../manager/component.ts';
-import type { ProcessControl, ProcessEvent } from '../manager/supervised-process.ts';
 import type { Catalog } from '../plan/catalog.ts';
 import { planComponents } from '../plan/planner.ts';
 import type { ClusterSpec } from '../spec.ts';

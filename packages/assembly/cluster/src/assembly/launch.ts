@@ -16,8 +16,7 @@ import {
   sleep,
 } from '@flotilla/base';
 import { findTool } from '@flotilla/linux';
-import type { Acceptor } from '@flotilla/network';
-import { sizedEnvironment } from '../components/v8-flags.ts';
+import { type Acceptor, type ProcessControl, type ProcessEvent, type ProcessState, daemonArguments, sizedEnvironment, startSupervisedProcess } from '@flotilla/base/daemon';
 import type { ComponentInstance } from '../manager/component-manager.ts';
 import {
   type AnyComponent,
@@ -26,13 +25,6 @@ import {
   type Started,
   startComponent,
 } from '../manager/component.ts';
-import {
-  type ProcessControl,
-  type ProcessEvent,
-  type ProcessState,
-  daemonArguments,
-  startSupervisedProcess,
-} from '../manager/supervised-process.ts';
 import { type Catalog, loadComponent } from '../plan/catalog.ts';
 import type { ComponentPlan } from '../plan/planning.ts';
 import { packageFiles } from '../package-files.ts';

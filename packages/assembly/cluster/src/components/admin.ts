@@ -8,7 +8,7 @@ import { followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import { type EtcdClient, createEtcdClient } from '@flotilla/store-client';
 import type { StoreTlsFiles } from '../spec.ts';
 import type { AdminClients, Component } from '../manager/component.ts';
-import { callObserver } from './call-observer.ts';
+import { callObserver } from '@flotilla/api-client/daemon';
 
 export interface StoreAccess {
   readonly endpoints: readonly string[];

@@ -19,9 +19,8 @@ import {
   parseOptions,
 } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/store-client';
-import type { Acceptor } from '@flotilla/network';
+import { type Acceptor, type Daemon, type DaemonContext, type DaemonInput, type StartedDaemon, startDaemon } from '@flotilla/base/daemon';
 import type { IngressRoutes, NetworkNode } from '@flotilla/runtime';
-import { type Daemon, type DaemonContext, type DaemonInput, type StartedDaemon, startDaemon } from './daemon.ts';
 
 /** A component that always runs in the supervisor's process. */
 export interface Component<Options> {

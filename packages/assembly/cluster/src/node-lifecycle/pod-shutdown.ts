@@ -11,7 +11,7 @@ import { type Clock, type WaitMonitor, sleep } from '@flotilla/base';
 import type { RunningPod } from '@flotilla/kubelet';
 import { connectIfListening } from '@flotilla/linux';
 import type { StateDirectory } from '../state/state-directory.ts';
-import { type ShutdownRequest, type ShutdownStatus, shutdownSocketIn } from '../components/node/kubelet-shutdown.ts';
+import { type ShutdownRequest, type ShutdownStatus, shutdownSocketIn } from '@flotilla/kubelet/daemon';
 
 /** Returns the root directory of each kubelet that has ever run in this state directory. */
 export function nodeDirectories(state: StateDirectory): readonly string[] {

@@ -2,11 +2,11 @@
  * Plans the control plane components of a server: the store member, the API server, the scheduler and the controller
  * manager.
  */
-import type { apiServer } from '../components/control-plane/apiserver.ts';
-import type { store } from '../components/control-plane/store.ts';
+import type { apiServer } from '@flotilla/apiserver/main';
+import type { store } from '@flotilla/store-server/daemon';
 import type { controllers } from '../programs/controllers.ts';
-import type { scheduler } from '../components/control-plane/scheduler.ts';
-import type { ReplicaSettings } from '../components/replication.ts';
+import type { scheduler } from '@flotilla/scheduler/main';
+import type { ReplicaSettings } from '@flotilla/api-client/daemon';
 import type { OptionsOf } from '../manager/component.ts';
 import type { CertificateSpec } from '../pki/cluster-certificates.ts';
 import { peerName } from '../pki/store-certificates.ts';

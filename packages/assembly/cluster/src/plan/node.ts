@@ -1,10 +1,10 @@
 /** Plans the components of a worker (the kubelet and the proxy), and the simulated nodes that can replace workers. */
 import { join } from 'node:path';
-import type { dns } from '../components/node/dns.ts';
-import type { ingress } from '../components/node/ingress.ts';
+import type { dns } from '@flotilla/dns/main';
+import type { ingress } from '@flotilla/ingress/main';
 import type { kubelet } from '../programs/kubelet.ts';
-import type { simulatedNodes } from '../components/node/nodes.ts';
-import type { proxy } from '../components/node/proxy.ts';
+import type { simulatedNodes } from '@flotilla/simulated-nodes/main';
+import type { proxy } from '@flotilla/proxy/main';
 import type { OptionsOf } from '../manager/component.ts';
 import type { ClusterSpec } from '../spec.ts';
 import {

@@ -42,19 +42,19 @@ export const standardComponents = {
   }),
   store: defineCatalogEntry({
     kind: 'store',
-    load: async () => (await import('../components/control-plane/store.ts')).store,
+    load: async () => (await import('../../../../state-store/store-server/dist/daemon/daemon.js')).store,
     summary:
       "run one member of the replicated store; takes etcd's flags (also: store restore, store recover, store convert, store snapshot status)",
     plan: controlPlane.planMember,
   }),
   memoryStore: defineCatalogEntry({
     kind: 'memory-store',
-    load: async () => (await import('../components/control-plane/memory-store.ts')).memoryStore,
+    load: async () => (await import('../components/memory-store.ts')).memoryStore,
     plan: controlPlane.planMemoryMember,
   }),
   apiServer: defineCatalogEntry({
     kind: 'apiserver',
-    load: async () => (await import('../components/control-plane/apiserver.ts')).apiServer,
+    load: async () => (await import('@flotilla/apiserver/main')).apiServer,
     summary: 'run one API server',
     restartsOnRenewal: true,
     certificates: controlPlane.apiServerCertificates,
@@ -62,7 +62,7 @@ export const standardComponents = {
   }),
   scheduler: defineCatalogEntry({
     kind: 'scheduler',
-    load: async () => (await import('../components/control-plane/scheduler.ts')).scheduler,
+    load: async () => (await import('@flotilla/scheduler/main')).scheduler,
     summary: 'run one scheduler; several elect a leader',
     restartsOnRenewal: true,
     identities: () => [controlPlane.schedulerIdentity],
@@ -70,7 +70,7 @@ export const standardComponents = {
   }),
   controllers: defineCatalogEntry({
     kind: 'controllers',
-    load: async () => (await import('../components/control-plane/controllers.ts')).controllers,
+    load: async () => (await import('@flotilla/controllers/main')).controllers,
     summary: 'run one controller manager; several elect a leader',
     restartsOnRenewal: true,
     identities: () => [controlPlane.controllersIdentity],
@@ -79,26 +79,26 @@ export const standardComponents = {
   /** The cluster DNS server. This entry has no `plan`, because each type of cluster plans its own instances. */
   dns: defineCatalogEntry({
     kind: 'dns',
-    load: async () => (await import('../components/node/dns.ts')).dns,
+    load: async () => (await import('@flotilla/dns/main')).dns,
     summary: 'run one cluster DNS server',
   }),
   /** The kubelet. Each type of cluster extends this entry with the kubelet's credential and container runtime. */
   kubelet: defineCatalogEntry({
     kind: 'kubelet',
-    load: async () => (await import('../components/node/kubelet.ts')).kubelet,
+    load: async () => (await import('../../../../node/kubelet/dist/daemon/daemon.js')).kubelet,
     summary: 'run the kubelet of one node',
     plan: node.planKubelet,
   }),
   /** The Service proxy. Each type of cluster extends this entry with the proxy's credential. */
   proxy: defineCatalogEntry({
     kind: 'proxy',
-    load: async () => (await import('../components/node/proxy.ts')).proxy,
+    load: async () => (await import('@flotilla/proxy/main')).proxy,
     summary: 'run the Service proxy of one node',
     plan: node.planProxy,
   }),
   simulatedNodes: defineCatalogEntry({
     kind: 'nodes',
-    load: async () => (await import('../components/node/nodes.ts')).simulatedNodes,
+    load: async () => (await import('@flotilla/simulated-nodes/main')).simulatedNodes,
     summary: 'simulate many nodes that run nothing, for tests at scale',
     identities: node.simulatedNodesIdentities,
     plan: node.planSimulatedNodes,
@@ -106,7 +106,7 @@ export const standardComponents = {
   /** The ingress controller. This entry has no `plan`, because each type of cluster plans its own instances. */
   ingress: defineCatalogEntry({
     kind: 'ingress',
-    load: async () => (await import('../components/node/ingress.ts')).ingress,
+    load: async () => (await import('@flotilla/ingress/main')).ingress,
     summary: 'run an ingress controller',
     runsOnDemand: true,
   }),

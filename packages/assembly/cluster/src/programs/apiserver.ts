@@ -1,8 +1,8 @@
 /** The program `flotilla apiserver`: the API server, with the dashboard and the health checks of its cluster. */
 import type { StatusReport } from '@flotilla/api';
 import type { CheckContext } from '@flotilla/status';
-import { daemonMain } from '../assembly/daemon.ts';
-import { createApiServerDaemon } from '../components/control-plane/apiserver.ts';
+import { daemonMain } from '@flotilla/base/daemon';
+import { createApiServerDaemon } from '@flotilla/apiserver/main';
 import { packageFiles } from '../package-files.ts';
 import { type StateDirectory, stateDirectoryAt } from '../state/state-directory.ts';
 
@@ -16,7 +16,7 @@ export function createApiServer(check: ClusterCheck): ReturnType<typeof createAp
   return createApiServerDaemon({
     dashboardDirectory: packageFiles.dashboard,
     async checkCluster({ stateDirectory, address, ...context }) {
-      const { withOwnServer } = await import('../components/control-plane/own-server.ts');
+      const { withOwnServer } = await import('./own-server.ts');
       const state = stateDirectoryAt(stateDirectory);
       return withOwnServer({ kubeconfig: state.privateKubeconfig, address }, (clients) =>
         check({ ...clients, ...context, timeoutMs: checkTimeoutMs }, state),

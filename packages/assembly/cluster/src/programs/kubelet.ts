@@ -1,8 +1,8 @@
 /** The program `flotilla kubelet`: the kubelet, with the node's health report and the migration of its layers. */
 import { existsSync } from 'node:fs';
-import { daemonMain } from '../assembly/daemon.ts';
-import { createKubeletDaemon } from '../components/node/kubelet.ts';
-import { startNodeReporter } from '../components/node/node-reporter.ts';
+import { daemonMain } from '@flotilla/base/daemon';
+import { createKubeletDaemon } from '@flotilla/kubelet/daemon';
+import { startNodeReporter } from './node-reporter.ts';
 import { openFormerLayers } from '../migration/format-0-layers.ts';
 import { stateDirectoryAt } from '../state/state-directory.ts';
 import { projectsDirectory } from '../state/state-home.ts';

@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { replaceFile } from '@flotilla/base/atomic-file';
-import { readApiServers } from '../components/server-state.ts';
+import { readApiServers } from '@flotilla/api-client/daemon';
 
 const maxServers = 16;
 

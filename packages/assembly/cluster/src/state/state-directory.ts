@@ -48,7 +48,7 @@ import { OperatingError, errorCodeOf, errorMessageOf, writeFileAtomically } from
 import { checkStateFormat, developmentStore, stateFormat, hasFormat0 } from './format.ts';
 import { checkOwnDirectory } from './ownership.ts';
 import { replaceFile } from '@flotilla/base/atomic-file';
-import { serverStateFiles } from '../components/server-state.ts';
+import { serverStateFiles } from '@flotilla/api-client/daemon';
 
 export interface StateDirectory {
   readonly root: string;

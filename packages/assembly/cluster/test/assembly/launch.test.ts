@@ -7,7 +7,7 @@ import { devNull } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { OperatingError, createManualClock, silentLogger, systemRandomness } from '@flotilla/base';
-import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { type LaunchContext, daemonEnvironment, launch } from '../../dist/assembly/launch.js';
 import type { Component, Started } from '../../dist/manager/component.js';

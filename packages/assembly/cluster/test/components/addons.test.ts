@@ -14,7 +14,7 @@ import {
 } from '@flotilla/api';
 import { type ResourceType, createMemoryServer } from '@flotilla/api-client';
 import { create } from '@flotilla/api-client/test/support/objects';
-import { createDirectory, createRecordingLogger } from '@flotilla/linux/test/support/bench';
+import { createDirectory, createRecordingLogger } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { capacity } from '../../dist/components/addons/capacity.js';
 import { compose } from '../../dist/components/addons/compose.js';

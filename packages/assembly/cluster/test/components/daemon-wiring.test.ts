@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';
 import { networkReport } from '@flotilla/api';
-import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure, override } from '@flotilla/base/test/support/bench';
 import { defaultConfiguration } from '@flotilla/scheduler';
 import type { PolicyReport } from '@flotilla/network';
 import t from 'tap';

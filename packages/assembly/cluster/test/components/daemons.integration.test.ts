@@ -20,11 +20,11 @@ import {
 } from '@flotilla/api';
 import { createPod, mergePatch } from '@flotilla/api-client/test/support/objects';
 import { silentLogger, systemClock, systemRandomness } from '@flotilla/base';
-import { createDirectory, createRecordingLogger, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createDirectory, createRecordingLogger, describeFailure } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { startEphemeralCluster } from '../../dist/assembly/ephemeral-cluster.js';
-import { readImageServers } from '../../dist/components/node/image-servers.js';
-import { reopenRuntime } from '../../dist/components/node/kubelet-runtime.js';
+import { readImageServers } from '../../../../node/kubelet/dist/daemon/image-servers.js';
+import { reopenRuntime } from '../../../../node/kubelet/dist/daemon/runtime.js';
 import * as cluster from '../../dist/index.js';
 import { followElections, observeCluster } from '../../dist/observe/index.js';
 import { componentContext } from '../support/bench.ts';

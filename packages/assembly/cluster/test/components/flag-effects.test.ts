@@ -7,12 +7,12 @@ import { join } from 'node:path';
 import { addonSettings, configMaps, leases, nodes, services } from '@flotilla/api';
 import { createReadyNode, mergePatch } from '@flotilla/api-client/test/support/objects';
 import { until } from '@flotilla/base/test/support/until';
-import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure, override } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { startEphemeralCluster } from '../../dist/assembly/ephemeral-cluster.js';
 import { capacity } from '../../dist/components/addons/capacity.js';
 import { controllers } from '../../dist/programs/controllers.js';
-import { simulatedNodes } from '../../dist/components/node/nodes.js';
+import { simulatedNodes } from '../../../../node/simulated-nodes/dist/main.js';
 import { type AnyComponent, startComponent } from '../../dist/manager/component.js';
 import { componentContext } from '../support/bench.ts';
 

@@ -4,10 +4,10 @@
  */
 import { Socket } from 'node:net';
 import { createManualClock, silentLogger } from '@flotilla/base';
-import type { Acceptor } from '@flotilla/network';
+import type { Acceptor } from '@flotilla/base/daemon';
 import t from 'tap';
 import { createIngressDemand } from '../../dist/components/ingress-demand.js';
-import { createIngressWorkers } from '../../dist/components/node/ingress-workers.js';
+import { createIngressWorkers } from '../../../../node/ingress/dist/daemon/workers.js';
 
 void t.test(
   "the ingress controller's process is started when the first Ingress appears, and stopped a minute after the last Ingress is deleted",

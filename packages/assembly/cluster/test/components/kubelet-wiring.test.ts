@@ -2,10 +2,10 @@
 import { resolve } from 'node:path';
 import { networkReport } from '@flotilla/api';
 import { daemonOomScore } from '@flotilla/linux';
-import { describeFailure, onLinux } from '@flotilla/linux/test/support/bench';
+import { describeFailure, onLinux } from '@flotilla/base/test/support/bench';
 import t from 'tap';
-import type * as KubeletRuntime from '../../dist/components/node/kubelet-runtime.js';
-import type * as NodeReporter from '../../dist/components/node/node-reporter.js';
+import type * as KubeletRuntime from '../../../../node/kubelet/dist/daemon/runtime.js';
+import type * as NodeReporter from '../../dist/programs/node-reporter.js';
 import { createRecorder, hasFields, importWithFakes, refuse } from '../support/fakes.ts';
 
 async function createKubelet(more: object = {}) {

@@ -7,16 +7,11 @@ import { mergePatch } from '@flotilla/api-client/test/support/objects';
 import { parseOptions, silentLogger } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
 import { until } from '@flotilla/base/test/support/until';
-import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure } from '@flotilla/base/test/support/bench';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import t, { type Test } from 'tap';
-import {
-  type Monitored,
-  monitoringFlags,
-  parseMonitoringFlags,
-  syncedCheck,
-} from '../../dist/components/monitoring.js';
-import { selfSignedCertificate } from '../../dist/pki/self-signed.js';
+import { type Monitored, monitoringFlags, parseMonitoringFlags, syncedCheck } from '../../../../control-plane/api-client/dist/daemon/monitoring.js';
+import { selfSignedCertificate } from '@flotilla/base/daemon';
 import { serveHttp } from '../support/bench.ts';
 
 const parse = (line: string, usualPort = 1) =>

@@ -6,7 +6,7 @@ import type { Clock } from '@flotilla/base';
 import { createPollingClock } from '@flotilla/base/test/support/clocks';
 import type { NodeReport } from '@flotilla/status/node';
 import t, { type Test } from 'tap';
-import { startNodeReporter } from '../../dist/components/node/node-reporter.js';
+import { startNodeReporter } from '../../dist/programs/node-reporter.js';
 import { serveHttp } from '../support/bench.ts';
 
 const isolated = onOwnMachine('nft', 'perl', 'nsenter');

@@ -9,11 +9,11 @@ import { createMemoryServer } from '@flotilla/api-client';
 import { apiError, createReadyNode, mergePatch } from '@flotilla/api-client/test/support/objects';
 import { createManualClock } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { createDirectory, createRecordingLogger } from '@flotilla/linux/test/support/bench';
+import { createDirectory, createRecordingLogger } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { addonWatch, isAddonOff } from '../../dist/components/addon-watch.js';
 import { logRotation } from '../../dist/components/log-rotation.js';
-import { startNetworkReport } from '../../dist/components/node/network-report.js';
+import { startNetworkReport } from '../../../../node/network/dist/network-report.js';
 import { addonRights } from '../../dist/objects/addon-rights.js';
 import {
   defaultStorageClass,

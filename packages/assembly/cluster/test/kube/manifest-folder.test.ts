@@ -3,7 +3,7 @@ import { rmSync, symlinkSync, utimesSync } from 'node:fs';
 import { relative } from 'node:path';
 import { createManualClock } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { createDirectory, createFiles, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createDirectory, createFiles, describeFailure } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { manifestFiles } from '../../dist/kube/manifest-files.js';
 import { followManifestFolder } from '../../dist/kube/manifest-folder.js';

@@ -1,7 +1,7 @@
 /** Tests untyped API requests: the connection, discovery and server-side apply. */
 import { createHash } from 'node:crypto';
 import { text } from 'node:stream/consumers';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import {
   bodyOrThrow,

@@ -6,12 +6,12 @@ import { copyFileSync, readFileSync, rmSync, statSync, truncateSync } from 'node
 import { join } from 'node:path';
 import { createManualClock } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { createDirectory, createRecordingLogger, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createDirectory, createRecordingLogger, describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import * as cluster from '../../dist/index.js';
 import { certificateRenewal } from '../../dist/pki/certificate-renewal.js';
 import { certificates } from '../../dist/pki/credential-jobs.js';
-import { selfSignedCertificate } from '../../dist/pki/self-signed.js';
+import { selfSignedCertificate } from '@flotilla/base/daemon';
 import { componentContext } from '../support/bench.ts';
 
 const [nowMs, dayMs] = [Date.UTC(2026, 0, 1), 86_400_000];

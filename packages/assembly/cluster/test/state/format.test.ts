@@ -1,9 +1,9 @@
 /** Tests what the files of a state directory say about its format and its contents. */
 import { checkStateFormat, stateDirectoryAt } from '@flotilla/cluster';
-import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { forgetApiServer } from '../../dist/state/api-servers.js';
-import { readApiServers } from '../../dist/components/server-state.js';
+import { readApiServers } from '../../../../control-plane/api-client/dist/daemon/server-state.js';
 import { readMachineRecord } from '../../dist/state/machine-record.js';
 import { hasMemberLostData, isLocalCluster } from '../../dist/state/state-directory.js';
 

@@ -3,7 +3,7 @@ import fs, { chmodSync, existsSync, readFileSync, readdirSync, statSync, writeFi
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { type StateDirectory, checkStateFormat, migrateState, stateDirectoryAt } from '@flotilla/cluster';
-import { createDirectory } from '@flotilla/linux/test/support/bench';
+import { createDirectory } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 
 const local = {

@@ -1,7 +1,7 @@
 /** Tests how processes are identified, using /proc on Linux and `ps` on other systems. */
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
-import { createDirectory, onLinux, override } from '@flotilla/linux/test/support/bench';
+import { createDirectory, onLinux, override } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import {
   childProcess,

@@ -16,16 +16,10 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
-import {
-  createDirectory,
-  describeFailure,
-  idleScript,
-  override,
-  startScript,
-} from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure, idleScript, override, startScript } from '@flotilla/base/test/support/bench';
 import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
-import { createReplication } from '../../dist/components/replication.js';
+import { createReplication } from '../../../../control-plane/api-client/dist/daemon/replication.js';
 import * as cluster from '../../dist/index.js';
 import { processOwner } from '../../dist/state/process-identity.js';
 

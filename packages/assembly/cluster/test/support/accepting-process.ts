@@ -4,7 +4,7 @@
  */
 import { createServer } from 'node:net';
 import { limitConnections } from '@flotilla/base';
-import { acceptFromSupervisor } from '../../dist/manager/hand-over.js';
+import { acceptFromSupervisor } from '@flotilla/base/daemon';
 
 const server = createServer((socket) => {
   socket.on('error', () => socket.destroy());

@@ -4,7 +4,7 @@ import { type RequestListener, createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { ApiClient } from '@flotilla/api-client';
 import { silentLogger, systemClock } from '@flotilla/base';
-import { createDirectory } from '@flotilla/linux/test/support/bench';
+import { createDirectory } from '@flotilla/base/test/support/bench';
 import type { Test } from 'tap';
 import type { AdminClients, ComponentContext } from '../../dist/manager/component.js';
 

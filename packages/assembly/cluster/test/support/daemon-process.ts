@@ -1,6 +1,6 @@
 /** Runs a test daemon whose behavior is selected with `--mode`. It prints each lifecycle call that it receives. */
 import { OperatingError } from '@flotilla/base';
-import { type Daemon, runDaemon } from '../../dist/assembly/daemon.js';
+import { type Daemon, runDaemon } from '@flotilla/base/daemon';
 
 const say = (text: string): Promise<void> => Promise.resolve(void process.stdout.write(`${text} `));
 const never = new Promise<void>(() => undefined);

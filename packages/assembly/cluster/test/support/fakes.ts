@@ -4,9 +4,9 @@
  */
 import { readFileSync } from 'node:fs';
 import { createManualClock } from '@flotilla/base';
-import { createRecordingLogger } from '@flotilla/linux/test/support/bench';
+import { createRecordingLogger } from '@flotilla/base/test/support/bench';
 import type { Test } from 'tap';
-import { type Daemon, daemonOptions } from '../../dist/manager/daemon.js';
+import { type Daemon, daemonOptions } from '@flotilla/base/daemon';
 import { componentContext } from './bench.ts';
 
 /**

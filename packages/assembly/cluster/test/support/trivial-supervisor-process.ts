@@ -3,7 +3,7 @@
  * prints the child's PID when the child is ready.
  */
 import { systemClock, systemRandomness } from '@flotilla/base';
-import { startSupervisedProcess } from '../../dist/manager/supervised-process.js';
+import { startSupervisedProcess } from '@flotilla/base/daemon';
 
 const [child = '', logFile = ''] = process.argv.slice(2);
 const supervised = startSupervisedProcess({

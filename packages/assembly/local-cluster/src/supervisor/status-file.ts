@@ -3,7 +3,8 @@
  * `flotilla up` prints.
  */
 import { explainSystemError } from '@flotilla/base';
-import { type ProcessEvent, type RunningCluster, writeRunning } from '@flotilla/cluster';
+import { type ProcessEvent } from '@flotilla/base/daemon';
+import { type RunningCluster, writeRunning } from '@flotilla/cluster';
 
 export type Progress =
   | { readonly type: 'process'; readonly event: ProcessEvent; readonly serves: string | undefined }

@@ -3,7 +3,8 @@ import { readFileSync } from 'node:fs';
 import { Agent, get } from 'node:https';
 import { createConnection } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { type StateDirectory, apiServerName, certificateFiles, splitHostPort } from '@flotilla/cluster';
+import { type StateDirectory, apiServerName, certificateFiles } from '@flotilla/cluster';
+import { splitHostPort } from '@flotilla/api-client/daemon';
 import { generationIn, newestGeneration, rememberGeneration } from '../trust/generation.ts';
 
 /** Checks the readiness of API servers, which are given as `host:port`. */

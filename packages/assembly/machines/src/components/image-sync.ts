@@ -10,7 +10,7 @@ import { type ConfigMap, configMaps } from '@flotilla/api';
 import { createInformer, parseResourceVersion } from '@flotilla/api-client';
 import { type Clock, createBackoff, createTaskGroup, errorMessageOf, sleep, systemRandomness } from '@flotilla/base';
 import { type Component, adminApi } from '@flotilla/cluster';
-import { type ImageServerFiles, readImageServers } from '@flotilla/cluster/image-servers';
+import { type ImageServerFiles, readImageServers } from '@flotilla/kubelet/daemon';
 import { type SharedImage, parseSharedImages, sharedImagesMap, storedImageName } from '@flotilla/oci/shared-images';
 
 export interface ImageSyncOptions extends ImageServerFiles {

@@ -5,7 +5,8 @@
  * clients' watches would otherwise hang for minutes.
  */
 import { type Logger, createTaskGroup, endAll, sleep, systemRandomness, untilSharedMoment } from '@flotilla/base';
-import { type Component, loopback, readApiServers, splitHostPort, stateDirectoryAt } from '@flotilla/cluster';
+import { type Component, loopback, stateDirectoryAt } from '@flotilla/cluster';
+import { readApiServers, splitHostPort } from '@flotilla/api-client/daemon';
 import { type Forwarder, startForwarder } from '@flotilla/network';
 import { type ApiProbe, openApiProbe } from '../clients/api-probe.ts';
 

@@ -7,7 +7,7 @@ import { createTaskGroup, endAll, sleep } from '@flotilla/base';
 import { type Component, requireProvided } from '@flotilla/cluster';
 import { connectionTo } from '@flotilla/cluster/kube';
 import { followManifestFolder } from '@flotilla/cluster/manifest-folder';
-import { startNetworkReport } from '@flotilla/cluster/network-report';
+import { startNetworkReport } from '@flotilla/network';
 import { configReport } from '../config/agreement.ts';
 
 export interface ManifestsOptions {

@@ -4,7 +4,7 @@
  */
 import { nodeReport, nodes } from '@flotilla/api';
 import { type Component, firstExpiryMs, stateDirectoryAt } from '@flotilla/cluster';
-import { startWithClient } from '@flotilla/cluster/api-client';
+import { startWithClient } from '@flotilla/api-client/daemon';
 import { listSnapshots } from '../snapshots/snapshot-files.ts';
 import { runPeriodically } from './periodically.ts';
 

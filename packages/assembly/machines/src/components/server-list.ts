@@ -6,7 +6,7 @@ import { endpointSlices } from '@flotilla/api';
 import { createInformer } from '@flotilla/api-client';
 import { createTaskGroup, errorMessageOf } from '@flotilla/base';
 import { type Component, rememberApiServers } from '@flotilla/cluster';
-import { startWithClient } from '@flotilla/cluster/api-client';
+import { startWithClient } from '@flotilla/api-client/daemon';
 
 export interface ServerListOptions {
   readonly kubeconfig: string;

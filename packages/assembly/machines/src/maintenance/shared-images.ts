@@ -3,7 +3,7 @@ import { configMaps } from '@flotilla/api';
 import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { waitUntil, adminKubeconfig } from '@flotilla/cluster';
-import { readImageServers } from '@flotilla/cluster/image-servers';
+import { readImageServers } from '@flotilla/kubelet/daemon';
 import {
   type ArchiveSource,
   type SharedImage,

@@ -13,7 +13,7 @@ import {
   saveForeignEntries,
   isDevelopmentState,
 } from '@flotilla/cluster';
-import { endPods } from '@flotilla/cluster/kubelet';
+import { endPods } from '@flotilla/kubelet/daemon';
 import { csiRecordsIn, removeLogsOfKubelet } from '@flotilla/kubelet';
 import { hasSystemd, removeTree, unmountBelow } from '@flotilla/linux';
 import { defaultImageDirectory, openImageLibrary } from '@flotilla/oci';

@@ -3,15 +3,8 @@
  * for its agent.
  */
 import { OperatingError, type OptionTable, markHandled, systemRandomness } from '@flotilla/base';
-import {
-  type ComponentPlan,
-  type Daemon,
-  type LaunchContext,
-  type Shared,
-  createPlanManager,
-  launch,
-  tuneForKubelet,
-} from '@flotilla/cluster';
+import { type ComponentPlan, type LaunchContext, type Shared, createPlanManager, launch } from '@flotilla/cluster';
+import { type Daemon, tuneForKubelet } from '@flotilla/base/daemon';
 import { machineCatalog } from '../plan/catalog.ts';
 
 const table = {

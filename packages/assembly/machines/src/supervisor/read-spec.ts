@@ -3,14 +3,8 @@ import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { cidrsOverlap, shellWord } from '@flotilla/base';
-import {
-  type MachineRecord,
-  type StateDirectory,
-  hasMemberLostData,
-  readApiServers,
-  splitHostPort,
-  awaitsMemberMigration,
-} from '@flotilla/cluster';
+import { type MachineRecord, type StateDirectory, hasMemberLostData, awaitsMemberMigration } from '@flotilla/cluster';
+import { readApiServers, splitHostPort } from '@flotilla/api-client/daemon';
 import { readAcceptedConfig } from '../config/accepted-config.ts';
 import { readDatastore } from '../datastore.ts';
 import type { OwnMember } from '../membership/members.ts';

@@ -5,7 +5,8 @@
 import { lstatSync } from 'node:fs';
 import { errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
-import { hostEnvironment, packageFiles } from '@flotilla/cluster';
+import { hostEnvironment } from '@flotilla/base/daemon';
+import { packageFiles } from '@flotilla/cluster';
 import { acceptConfig, removeUnusedCopies } from '../config/accepted-config.ts';
 import { machineConfigFile, unusedFolderWarnings } from '../config/machine-config.ts';
 import { type MachineContext, requireRecord } from '../context.ts';

@@ -5,7 +5,7 @@
 import { closeSync, existsSync, openSync } from 'node:fs';
 import { OperatingError, errorCodeOf, createLogger, endAll, sleep } from '@flotilla/base';
 import { type PodWait, type StateDirectory, machineRunDirectory, openPodShutdown } from '@flotilla/cluster';
-import { reopenRuntime, serveShutdown } from '@flotilla/cluster/kubelet';
+import { reopenRuntime, serveShutdown } from '@flotilla/kubelet/daemon';
 import { createKeptPodStopper } from '@flotilla/kubelet';
 
 /**

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { createManualClock } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import { nodeCertificateFile, rememberApiServers } from '@flotilla/cluster';
-import { createFiles, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createFiles, describeFailure } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { openApiProbe } from '../../dist/clients/api-probe.js';
 import { openStore, withClients } from '../../dist/clients/clients.js';

@@ -7,7 +7,7 @@ import { allRecords } from '@flotilla/backup/schedule';
 import { createManualClock } from '@flotilla/base';
 import { createSteppedClock, day } from '@flotilla/base/test/support/clocks';
 import { until } from '@flotilla/base/test/support/until';
-import { createDirectory, createRecordingLogger } from '@flotilla/linux/test/support/bench';
+import { createDirectory, createRecordingLogger } from '@flotilla/base/test/support/bench';
 import { openImageLibrary } from '@flotilla/oci';
 import { packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import type { EtcdClient } from '@flotilla/store-client';

@@ -5,7 +5,7 @@ import type { MachineRecord } from '@flotilla/cluster';
 import { configMaps, nodes } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { systemClock } from '@flotilla/base';
-import { createDirectory } from '@flotilla/linux/test/support/bench';
+import { createDirectory } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { configFindings, configReport, joinDisagreements, sharedSettings } from '../../dist/config/agreement.js';
 import { type MachineConfig, defaultMachineConfig } from '../../dist/config/machine-config.js';

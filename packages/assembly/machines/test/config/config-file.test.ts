@@ -4,9 +4,10 @@
  */
 import { existsSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { parseOptions } from '@flotilla/base';
-import { type MachineRecord, daemonOptions, planComponents } from '@flotilla/cluster';
+import { type MachineRecord, planComponents } from '@flotilla/cluster';
+import { daemonOptions } from '@flotilla/base/daemon';
 import { evictionSettings, kubeletOptions, parseReserved } from '@flotilla/kubelet';
-import { createDirectory, createFiles, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createDirectory, createFiles, describeFailure } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { acceptConfig, readAcceptedConfig, removeUnusedCopies } from '../../dist/config/accepted-config.js';
 import { checkMachineConfig } from '../../dist/config/check-config.js';

@@ -10,7 +10,7 @@ import { readRecords } from '@flotilla/backup/schedule';
 import { installRestic } from '@flotilla/backup/test/support/restic';
 import { addClaim } from '@flotilla/backup/test/support/volumes';
 import { rememberApiServers } from '@flotilla/cluster';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { setUpMachine } from '../../dist/index.js';
 import {

@@ -12,7 +12,7 @@ import { readRecords } from '@flotilla/backup/schedule';
 import { installRestic } from '@flotilla/backup/test/support/restic';
 import { addClaim, answerVolumeCall, directoryName } from '@flotilla/backup/test/support/volumes';
 import { requestCertificate, servingCertificate } from '@flotilla/kubelet';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import { sh } from '@flotilla/linux/test/support/own-machine';
 import { sharedImagesMap } from '@flotilla/oci';
 import { packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';

@@ -1,7 +1,7 @@
 /** Tests how `flotilla image` on a server maintains the list of shared images, and waits for the servers' copies. */
 import { badRequest, endpointSlices, notFound } from '@flotilla/api';
 import { create } from '@flotilla/api-client/test/support/objects';
-import { createDirectory } from '@flotilla/linux/test/support/bench';
+import { createDirectory } from '@flotilla/base/test/support/bench';
 import { packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import t from 'tap';
 import { listSharedImages, shareImages, unshareImages } from '../../dist/maintenance/shared-images.js';

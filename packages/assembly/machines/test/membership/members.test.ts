@@ -10,7 +10,7 @@ import { OperatingError } from '@flotilla/base';
 import { createPollingClock, createSteppedClock } from '@flotilla/base/test/support/clocks';
 import { writeMachineRecord } from '@flotilla/cluster';
 import type { EtcdClient, Member } from '@flotilla/store-client';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { observeMembers } from '../../dist/components/store-report.js';
 import {

@@ -8,7 +8,7 @@ import { existsSync, readdirSync, statSync, statfsSync } from 'node:fs';
 import { parseOptions, systemClock } from '@flotilla/base';
 import { storeOptionTable, storeSettings, startStore } from '@flotilla/store-server';
 import { createEtcdClient, prefixRange } from '@flotilla/store-client';
-import { createRecordingLogger, override, startScript } from '@flotilla/linux/test/support/bench';
+import { createRecordingLogger, override, startScript } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 
 const disk = '/run/disk';

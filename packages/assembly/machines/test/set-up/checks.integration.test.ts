@@ -10,7 +10,7 @@ import { createServer } from 'node:net';
 import { listKeys, startStore } from '@flotilla/backup/test/support/store';
 import { OperatingError, systemClock } from '@flotilla/base';
 import { type MachineRecord, writeMachineRecord } from '@flotilla/cluster';
-import { createFiles, describeFailure, override } from '@flotilla/linux/test/support/bench';
+import { createFiles, describeFailure, override } from '@flotilla/base/test/support/bench';
 import { hideProgram, sh } from '@flotilla/linux/test/support/own-machine';
 import { defaultImageDirectory, openImageLibrary } from '@flotilla/oci';
 import { packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';

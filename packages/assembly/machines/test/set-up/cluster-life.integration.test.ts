@@ -19,15 +19,10 @@ import { create } from '@flotilla/api-client/test/support/objects';
 import { addClaim } from '@flotilla/backup/test/support/volumes';
 import { OperatingError, createManualClock, systemClock } from '@flotilla/base';
 import { createSteppedClock } from '@flotilla/base/test/support/clocks';
-import {
-  readApiServers,
-  readMachineRecord,
-  readRunning,
-  rememberApiServers,
-  writeMachineRecord,
-} from '@flotilla/cluster';
+import { readApiServers } from '@flotilla/api-client/daemon';
+import { readMachineRecord, readRunning, rememberApiServers, writeMachineRecord } from '@flotilla/cluster';
 import { revokeNode } from '@flotilla/cluster/node-lifecycle';
-import { createFiles, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createFiles, describeFailure } from '@flotilla/base/test/support/bench';
 import { sh } from '@flotilla/linux/test/support/own-machine';
 import t from 'tap';
 import { withNodeClient } from '../../dist/clients/clients.js';

@@ -3,7 +3,7 @@ import { existsSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { processIdentity, writeRunning } from '@flotilla/cluster';
 import { openStoreClient } from '@flotilla/cluster/observe';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import { startStore } from '@flotilla/store-server/embedded';
 import t from 'tap';
 import { readDatastore } from '../../dist/datastore.js';

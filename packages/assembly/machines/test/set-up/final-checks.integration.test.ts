@@ -4,7 +4,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { statusPath } from '@flotilla/api';
 import { type Clock, systemClock } from '@flotilla/base';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import { sh } from '@flotilla/linux/test/support/own-machine';
 import t from 'tap';
 import { checkPodServices, checkWholeCluster } from '../../dist/set-up/final-checks.js';

@@ -3,7 +3,7 @@ import { configMaps } from '@flotilla/api';
 import { create } from '@flotilla/api-client/test/support/objects';
 import { noon } from '@flotilla/base/test/support/clocks';
 import { type MachineRecord, authorityHash } from '@flotilla/cluster';
-import { createFiles, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createFiles, describeFailure } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { checkJoin } from '../../dist/set-up/join.js';
 import { clusterInfo, clusterInfoKubeconfig, flotillaConfig } from '../../dist/trust/cluster-info.js';

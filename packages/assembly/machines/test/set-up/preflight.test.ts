@@ -1,7 +1,7 @@
 /** Tests the preflight checks for a machine's name, clock, CIDR ranges, state directory and ports. */
 import { hostname } from 'node:os';
 import { noon } from '@flotilla/base/test/support/clocks';
-import { type FileTable, createDirectory } from '@flotilla/linux/test/support/bench';
+import { type FileTable, createDirectory } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { externalAddressProblems } from '../../dist/set-up/addresses.js';
 import * as preflight from '../../dist/set-up/preflight.js';

@@ -4,7 +4,7 @@ import { configMaps, nodeIdentityPlace, nodes } from '@flotilla/api';
 import { create } from '@flotilla/api-client/test/support/objects';
 import { startStore } from '@flotilla/backup/test/support/store';
 import { readMachineRecord } from '@flotilla/cluster';
-import { createDirectory } from '@flotilla/linux/test/support/bench';
+import { createDirectory } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { startRestored } from '../../dist/set-up/restored-start.js';
 import { saveSnapshot } from '../../dist/snapshots/snapshots.js';

@@ -2,8 +2,9 @@
 import { rmSync } from 'node:fs';
 import { configMaps, nodes, unauthorized } from '@flotilla/api';
 import { create } from '@flotilla/api-client/test/support/objects';
-import { type MachineRecord, authorityHash, processIdentity, readApiServers, writeRunning } from '@flotilla/cluster';
-import { createFiles } from '@flotilla/linux/test/support/bench';
+import { type MachineRecord, authorityHash, processIdentity, writeRunning } from '@flotilla/cluster';
+import { readApiServers } from '@flotilla/api-client/daemon';
+import { createFiles } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import type { MachineRequest } from '../../dist/set-up/request.js';
 import { resumeMachine } from '../../dist/set-up/resume.js';

@@ -1,7 +1,7 @@
 /** Tests what the supervisor and the commands conclude from the files in a machine's state directory. */
 import { readFileSync, statSync } from 'node:fs';
 import { type RunningCluster, processIdentity, writeMachineRecord, writeRunning } from '@flotilla/cluster';
-import { createDirectory, createFiles, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createDirectory, createFiles, describeFailure } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { machinePids, requireRecord } from '../../dist/context.js';
 import { readDatastore, saveDatastore } from '../../dist/datastore.js';

@@ -2,7 +2,7 @@
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { writeMachineRecord } from '@flotilla/cluster';
-import { createFiles, override } from '@flotilla/linux/test/support/bench';
+import { createFiles, override } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { refreshConfig } from '../../dist/supervisor/refresh-config.js';
 import { createContext, serverRecord } from '../support/bench.ts';

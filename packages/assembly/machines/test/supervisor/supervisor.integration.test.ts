@@ -17,7 +17,7 @@ import {
   writeMachineRecord,
   writeRunning,
 } from '@flotilla/cluster';
-import { createFiles, describeFailure, idleScript, override, startScript } from '@flotilla/linux/test/support/bench';
+import { createFiles, describeFailure, idleScript, override, startScript } from '@flotilla/base/test/support/bench';
 import { sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import t, { type Test } from 'tap';
 import { processGroup } from '../../dist/supervisor/process-group.js';

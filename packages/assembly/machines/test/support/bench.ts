@@ -16,12 +16,7 @@ import {
   startComponent,
   stateDirectoryAt,
 } from '@flotilla/cluster';
-import {
-  type FileTable,
-  createDirectory,
-  createFiles,
-  createRecordingLogger,
-} from '@flotilla/linux/test/support/bench';
+import { type FileTable, createDirectory, createFiles, createRecordingLogger } from '@flotilla/base/test/support/bench';
 import type { Test } from 'tap';
 import type { MachineContext } from '../../dist/context.js';
 import { machineCatalog } from '../../dist/plan/catalog.js';

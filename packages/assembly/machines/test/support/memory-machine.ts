@@ -10,7 +10,7 @@ import type { TLSSocket } from 'node:tls';
 import { ApiError, certificateSigningRequests } from '@flotilla/api';
 import { type ApiClient, createMemoryServer } from '@flotilla/api-client';
 import { type MachineRecord, nodeCertificateFile, rememberApiServers, writeMachineRecord } from '@flotilla/cluster';
-import { createFiles } from '@flotilla/linux/test/support/bench';
+import { createFiles } from '@flotilla/base/test/support/bench';
 import type { Test } from 'tap';
 import { createContext, createPki, merge } from './bench.ts';
 

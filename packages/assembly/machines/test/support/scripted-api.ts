@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { relative } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { nodeCertificateFile, rememberApiServers, writeMachineRecord } from '@flotilla/cluster';
-import { createFiles } from '@flotilla/linux/test/support/bench';
+import { createFiles } from '@flotilla/base/test/support/bench';
 import type { Test } from 'tap';
 import { createContext, createPki, workerRecord } from './bench.ts';
 

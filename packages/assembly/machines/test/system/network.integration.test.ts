@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { systemClock } from '@flotilla/base';
-import { createFiles, describeFailure, override } from '@flotilla/linux/test/support/bench';
+import { createFiles, describeFailure, override } from '@flotilla/base/test/support/bench';
 import { sh } from '@flotilla/linux/test/support/own-machine';
 import { createSteppedClock } from '@flotilla/base/test/support/clocks';
 import { writeMachineRecord } from '@flotilla/cluster';

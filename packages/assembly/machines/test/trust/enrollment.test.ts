@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { badRequest, unauthorized } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { adminCredential, nodeCertificateFile } from '@flotilla/cluster';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { enrollJoiningNode, enrollNode, pendingKeyFile, revokeOwnNode } from '../../dist/trust/enrollment.js';
 import { addNode, signal, workerRecord } from '../support/bench.ts';

@@ -14,7 +14,7 @@ import { create } from '@flotilla/api-client/test/support/objects';
 import { OperatingError, errorCodeOf } from '@flotilla/base';
 import { createSteppedClock, hour, minute, noon } from '@flotilla/base/test/support/clocks';
 import { authorityHash, certificateFiles, rememberApiServers } from '@flotilla/cluster';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { openApiProbe } from '../../dist/clients/api-probe.js';
 import { findServer } from '../../dist/clients/clients.js';

@@ -2,7 +2,7 @@
 import { leases, microTimestamp } from '@flotilla/api';
 import { type ApiClient, createMemoryServer } from '@flotilla/api-client';
 import { createManualClock, createTaskGroup, sleep } from '@flotilla/base';
-import { createRecordingLogger } from '@flotilla/linux/test/support/bench';
+import { createRecordingLogger } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { createElection } from '../../dist/virtual-address/election.js';
 import { releaseLease } from '../../dist/virtual-address/lease.js';

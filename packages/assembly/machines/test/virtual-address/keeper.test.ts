@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline';
 import { leases } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { createManualClock, createTaskGroup } from '@flotilla/base';
-import { createRecordingLogger } from '@flotilla/linux/test/support/bench';
+import { createRecordingLogger } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { keepVirtualAddress } from '../../dist/virtual-address/keeper.js';
 import { leaseNotes, renewedLease, virtualAddressLease } from '../../dist/virtual-address/lease.js';

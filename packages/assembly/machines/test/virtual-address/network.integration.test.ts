@@ -5,7 +5,7 @@ import { createMemoryServer } from '@flotilla/api-client';
 import { create } from '@flotilla/api-client/test/support/objects';
 import { type Clock, createManualClock, createTaskGroup, systemClock } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { createRecordingLogger, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createRecordingLogger, describeFailure } from '@flotilla/base/test/support/bench';
 import { sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import t, { type Test } from 'tap';
 import { checkBesideVirtualAddress, publishAddresses } from '../../dist/set-up/addresses.js';

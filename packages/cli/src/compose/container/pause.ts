@@ -9,9 +9,8 @@ import {
   pods,
 } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, allEnded, unlessAborted } from '@flotilla/base';
+import { OperatingError, allEnded, blankControlCharacters, unlessAborted } from '@flotilla/base';
 import { type FollowedState, followState, readState } from '@flotilla/compose/project';
-import { blankControlCharacters } from '../../terminal/text-table.ts';
 import { isDryRun } from '../session/dry-run.ts';
 import { runningPods } from './exec.ts';
 import { chosenServices } from '../session/selection.ts';

@@ -11,7 +11,7 @@ import type { RegistryImages } from './registry.ts';
 import { formatRows } from '../../terminal/row-format.ts';
 import { chosenServices, servicesInCluster } from '../session/selection.ts';
 import type { Session } from '../session/session.ts';
-import { jsonText } from '../../terminal/text-table.ts';
+import { jsonText } from '@flotilla/base';
 
 export interface ImagesFlags {
   readonly quiet?: boolean;

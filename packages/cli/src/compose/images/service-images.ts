@@ -1,7 +1,7 @@
 /** Gets the images of all services before `up` changes any service, so that a failed pull leaves the project as it was. */
 import { namespaces, nodes } from '@flotilla/api';
 import { isAlreadyExists, isForbidden, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, allEnded, errorCodeOf, errorMessageOf } from '@flotilla/base';
+import { OperatingError, allEnded, blankControlCharacters, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { StackService } from '@flotilla/compose';
 import {
   type ProjectState,
@@ -10,7 +10,6 @@ import {
   pullForTask,
   readState,
 } from '@flotilla/compose/project';
-import { blankControlCharacters } from '../../terminal/text-table.ts';
 import { isDryRun } from '../session/dry-run.ts';
 import type { Images } from './build.ts';
 import type { Session } from '../session/session.ts';

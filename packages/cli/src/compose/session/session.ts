@@ -3,16 +3,7 @@
  * for services and reports their progress.
  */
 import type { ApiClient, ApiClientOptions } from '@flotilla/api-client';
-import {
-  OperatingError,
-  type TaskGroup,
-  createTaskGroup,
-  errorCodeOf,
-  isLoopbackAddress,
-  systemClock,
-  unlessAborted,
-  shellWord,
-} from '@flotilla/base';
+import { OperatingError, type TaskGroup, blankControlCharacters, createTaskGroup, errorCodeOf, isLoopbackAddress, shellWord, systemClock, unlessAborted } from '@flotilla/base';
 import { waitForControllers } from '@flotilla/cluster/objects';
 import { enableCompose, toObjectName } from '@flotilla/compose';
 import {
@@ -31,7 +22,6 @@ import {
 } from '@flotilla/compose/project';
 import { chooseNode } from '../../cluster-choice/choose-cluster.ts';
 import type { Interrupts } from '../../terminal/pod-wait.ts';
-import { blankControlCharacters } from '../../terminal/text-table.ts';
 import type { CommandWaits } from '../../terminal/waits.ts';
 import { restrictAccess } from './read-only-cluster.ts';
 import { type Invocation, loadInvokedProject } from './load.ts';

@@ -7,7 +7,7 @@ import type { IncomingMessage } from 'node:http';
 import { Duplex, PassThrough } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { badRequest } from '@flotilla/api';
-import { type SpdyStream, spdySession, errorStreamMaxBytes } from '@flotilla/cri';
+import { type SpdyStream, spdySession, errorStreamMaxBytes } from '@flotilla/wire/spdy';
 import { type WebSocket, WebSocketServer, createWebSocketStream } from 'ws';
 import { answerPings, sendOnChannel } from '@flotilla/wire';
 import { readBytes } from '@flotilla/base';

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { text as textOf } from 'node:stream/consumers';
 import type { TLSSocket } from 'node:tls';
-import { spdySession } from '@flotilla/cri';
+import { spdySession } from '@flotilla/wire/spdy';
 import t from 'tap';
 import { WebSocket, createWebSocketStream } from 'ws';
 import { createAuthority } from '../support/certificates.ts';

@@ -10,13 +10,8 @@ import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { type WebSocket, WebSocketServer, createWebSocketStream } from 'ws';
 import { errorMessageOf, type Clock, type Logger } from '@flotilla/base';
-import {
-  type ConnectedProgram,
-  type RuntimeService,
-  spdySession,
-  type SpdySession,
-  type StreamingService,
-} from '@flotilla/cri';
+import { type ConnectedProgram, type RuntimeService, type StreamingService } from '@flotilla/cri';
+import { spdySession, type SpdySession } from '@flotilla/wire/spdy';
 import { answerPings } from '@flotilla/wire';
 import { podNameLabel, podNamespaceLabel } from '../pod/pod-identity.ts';
 import { startedContainers, type PodTarget } from './containers.ts';

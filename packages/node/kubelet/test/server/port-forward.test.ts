@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { Duplex, PassThrough } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
 import { OperatingError, createManualClock } from '@flotilla/base';
-import { spdySession } from '@flotilla/cri';
+import { spdySession } from '@flotilla/wire/spdy';
 import t, { type Test } from 'tap';
 import { WebSocket, WebSocketServer } from 'ws';
 import { forwardOverChannels, forwardOverSpdy } from '../../dist/server/streaming/port-forward.js';

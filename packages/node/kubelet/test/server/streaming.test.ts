@@ -11,7 +11,7 @@ import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { WebSocket } from 'ws';
 import { createManualClock } from '@flotilla/base';
-import { spdySession, type SpdySession } from '@flotilla/cri';
+import { spdySession, type SpdySession } from '@flotilla/wire/spdy';
 import { joinProgram } from '../../dist/server/streaming/command-channels.js';
 import { forwardOverSpdy } from '../../dist/server/streaming/port-forward.js';
 import { testCertificates } from '@flotilla/oci/test/support/certificates';

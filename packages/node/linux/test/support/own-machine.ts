@@ -9,7 +9,7 @@ import { accessSync, constants, existsSync, mkdtempSync, realpathSync, rmSync, w
 import { join } from 'node:path';
 import { machineHas } from '@flotilla/base/test/support/machine-abilities';
 import type { Test } from 'tap';
-import { type FileTable, createFiles } from './bench.ts';
+import { type FileTable, createFiles } from '@flotilla/base/test/support/bench';
 
 const marker = 'TEST_HAS_OWN_MACHINE';
 const systemDirectories = ['/usr/sbin', '/usr/bin', '/sbin', '/bin'];

@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { createManualClock } from '@flotilla/base';
-import { createRecordingLogger } from '@flotilla/linux/test/support/bench';
+import { createRecordingLogger } from '@flotilla/base/test/support/bench';
 import { type Syn, datagramRejection, parseSyn, synPacket, synRejection } from '../../dist/egress/packets.js';
 import type { ProviderContext } from '../../dist/egress/provider.js';
 import { createTcpProxy } from '../../dist/egress/tcp-proxy.js';

@@ -8,7 +8,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import t, { type Test } from 'tap';
 import { type TableKeeper, firewallMarks } from '@flotilla/linux';
-import { createRecordingLogger } from '@flotilla/linux/test/support/bench';
+import { createRecordingLogger } from '@flotilla/base/test/support/bench';
 import { hasZoneFor } from '../../dist/machine/firewalld.js';
 import { inputFilterTables } from '../../dist/machine/machine-firewall.js';
 import { createMachineNetwork } from '../../dist/machine/machine-network.js';

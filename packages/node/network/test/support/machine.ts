@@ -5,7 +5,7 @@
 import { onOwnMachine, sh } from '@flotilla/linux/test/support/own-machine';
 import { needs } from '@flotilla/base/test/support/machine-abilities';
 import type { Test } from 'tap';
-import { idleScript, startScript } from '@flotilla/linux/test/support/bench';
+import { idleScript, startScript } from '@flotilla/base/test/support/bench';
 import { createNode } from './nodes.ts';
 
 /**

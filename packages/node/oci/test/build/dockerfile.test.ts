@@ -1,6 +1,6 @@
 /** Tests the Dockerfile parser and word expansion: lines, flags, here-documents, words and variables. */
 import t from 'tap';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import { parseDockerfile, parseJsonForm, withHeredocs } from '../../dist/build/dockerfile/parser.js';
 import { expandWord, splitWords } from '../../dist/build/dockerfile/words.js';
 import { parseBoolean, parseCount, parseModeChange } from '../../dist/build/instructions/scope.js';

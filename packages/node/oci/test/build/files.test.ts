@@ -4,7 +4,7 @@ import { readdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { buffer, text } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
-import { createDirectory, describeFailure, onLinux } from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure, onLinux } from '@flotilla/base/test/support/bench';
 import {
   type ListedEntry,
   applyListing,

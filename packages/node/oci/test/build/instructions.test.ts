@@ -9,7 +9,7 @@ import { gzipSync } from 'node:zlib';
 import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { createManualClock } from '@flotilla/base';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import { pruneBuildCache } from '@flotilla/oci/build';
 import { listArchive } from '../../dist/build/files/archives.js';
 import { createProgress } from '../../dist/build/progress.js';

@@ -4,7 +4,7 @@
  */
 import t from 'tap';
 import type { ContainerConfig } from '@flotilla/cri';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import { applyImage, chainIds, parseImageConfig } from '../../dist/format/image-config.js';
 import { formatImageName, parseImageName, parseTag } from '../../dist/format/image-name.js';
 import { resolveUser } from '../../dist/format/image-user.js';

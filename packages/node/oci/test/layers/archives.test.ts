@@ -4,7 +4,7 @@ import { PassThrough, Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { setImmediate } from 'node:timers/promises';
 import t, { type Test } from 'tap';
-import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure } from '@flotilla/base/test/support/bench';
 import { type LayerEntries, type TranslationOptions, resolvePath, translateLayer } from '../../dist/layers/entries.js';
 import { readImageFile } from '../../dist/layers/image-files.js';
 import { createPathList, readPathList } from '../../dist/layers/path-list.js';

@@ -6,7 +6,7 @@ import { basename, dirname, join } from 'node:path';
 import t, { type Test } from 'tap';
 import { createManualClock } from '@flotilla/base';
 import { type ContainerConfig, hostImage } from '@flotilla/cri';
-import { createFiles, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createFiles, describeFailure } from '@flotilla/base/test/support/bench';
 import { createImages, openImageLibrary } from '@flotilla/oci';
 import { createUnpacker } from '../../dist/layers/unpacking.js';
 import { draftPath } from '../../dist/store/drafts.js';

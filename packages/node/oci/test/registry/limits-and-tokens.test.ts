@@ -1,7 +1,7 @@
 /** Tests what a pull does about a registry's rate limit, its expiring tokens and its redirects. */
 import t, { type Test } from 'tap';
 import { type Clock, createManualClock } from '@flotilla/base';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/base/test/support/bench';
 import { openImageLibrary } from '@flotilla/oci';
 import { createImage, createIndex, openLibrary, signal } from '../support/library.ts';
 import { type Habits, credential, startMockRegistry } from '../support/mock-registry.ts';

@@ -3,7 +3,7 @@ import { coverDirectory, onOwnMachine } from '@flotilla/linux/test/support/own-m
 import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
 import t from 'tap';
-import { createDirectory } from '@flotilla/linux/test/support/bench';
+import { createDirectory } from '@flotilla/base/test/support/bench';
 import { machineCas } from '@flotilla/base/machine-cas';
 
 const pem = (text: string): string => `-----BEGIN CERTIFICATE-----\n${text}\n-----END CERTIFICATE-----`;

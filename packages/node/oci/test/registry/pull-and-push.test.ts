@@ -10,7 +10,7 @@ import { gunzipSync } from 'node:zlib';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { createManualClock, joinSockets, timeoutSignal } from '@flotilla/base';
-import { createDirectory, describeFailure, onLinux } from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure, onLinux } from '@flotilla/base/test/support/bench';
 import { dialForPull, openImageLibrary, readRegistrySettings, serversWithout } from '@flotilla/oci';
 import { createTransport } from '../../dist/registry/transport.js';
 import { testCertificates } from '../support/certificates.ts';

@@ -5,7 +5,7 @@
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
+import { createDirectory, describeFailure, override } from '@flotilla/base/test/support/bench';
 import {
   credentialsFor,
   parseDockerConfig,

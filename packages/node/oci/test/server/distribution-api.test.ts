@@ -9,7 +9,7 @@ import { needs } from '@flotilla/base/test/support/machine-abilities';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { createManualClock } from '@flotilla/base';
-import { describeFailure, onLinux } from '@flotilla/linux/test/support/bench';
+import { describeFailure, onLinux } from '@flotilla/base/test/support/bench';
 import { startRegistryServer } from '@flotilla/oci/server';
 import { createUploads } from '../../dist/server/uploads.js';
 import { createImage, createIndex, mediaTypes, openLibrary, sha256, signal } from '../support/library.ts';

@@ -18,7 +18,7 @@ import { gzipSync } from 'node:zlib';
 import t from 'tap';
 import { extract } from 'tar-stream';
 import { identifyChild, isRootOfMachine } from '@flotilla/linux';
-import { createDirectory, createFiles, describeFailure, onLinux, override } from '@flotilla/linux/test/support/bench';
+import { createDirectory, createFiles, describeFailure, onLinux, override } from '@flotilla/base/test/support/bench';
 import { defaultImageDirectory, imageDirectoryFor, writeArchive } from '@flotilla/oci';
 import { draftPath, isBeingMade, isLivingDraft, releaseDraft, takeOverDraft } from '../../dist/store/drafts.js';
 import { isLocalTag } from '../../dist/store/image-store.js';

@@ -9,7 +9,7 @@ import { gzipSync } from 'node:zlib';
 import type { Test } from 'tap';
 import { type Clock, createManualClock } from '@flotilla/base';
 import type { UserNamespace } from '@flotilla/linux';
-import { createDirectory } from '@flotilla/linux/test/support/bench';
+import { createDirectory } from '@flotilla/base/test/support/bench';
 import { type RegistrySettings, openImageLibrary } from '@flotilla/oci';
 import { type LayerEntry, packTar } from './image-bench.ts';
 

@@ -7,14 +7,8 @@ import { request } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { OperatingError, isRecord, readBytes } from '@flotilla/base';
-import {
-  type ConnectedProgram,
-  type RuntimeService,
-  spdySession,
-  type SpdySession,
-  type StreamingService,
-  errorStreamMaxBytes,
-} from '@flotilla/cri';
+import { type ConnectedProgram, type RuntimeService, type StreamingService } from '@flotilla/cri';
+import { spdySession, type SpdySession, errorStreamMaxBytes } from '@flotilla/wire/spdy';
 import { findCgroupRoots } from '@flotilla/linux';
 import { withRuntimeErrors, type CriClient } from './cri-client.ts';
 import { type CtrOptions, execAsUser, setTaskPaused, signalTask } from './ctr-tasks.ts';

@@ -9,7 +9,7 @@ import type { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
-import { type SpdyStream, spdySession } from '@flotilla/cri';
+import { type SpdyStream, spdySession } from '@flotilla/wire/spdy';
 import { startCriServer } from '../support/cri-server.ts';
 import { collect } from '../support/fixtures.ts';
 

@@ -4,7 +4,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createDirectory } from '@flotilla/linux/test/support/bench';
+import { createDirectory } from '@flotilla/base/test/support/bench';
 import type { Test } from 'tap';
 import type { RepositoryAccess } from '../../dist/repository/access.js';
 

@@ -17,8 +17,7 @@ import { addonRights } from '../../objects/addon-rights.ts';
 import { ensureObject } from '../../objects/ensure-object.ts';
 import type { WantedObject } from '../../objects/wanted-objects.ts';
 import { isAddonOff } from '../addon-watch.ts';
-import { startWithClient } from '../api-client.ts';
-import { type ReplicaSettings, createReplication } from '../replication.ts';
+import { type ReplicaSettings, createReplication, startWithClient } from '@flotilla/api-client/daemon';
 
 export interface CapacityOptions extends Pick<addon.CapacityControllerOptions, 'identity' | 'leaseTtlSeconds'> {
   readonly kubeconfig: string;

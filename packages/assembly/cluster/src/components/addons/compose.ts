@@ -20,8 +20,7 @@ import { type Component, adminApi } from '../../manager/component.ts';
 import { addonRights } from '../../objects/addon-rights.ts';
 import { ensureObject } from '../../objects/ensure-object.ts';
 import type { WantedObject } from '../../objects/wanted-objects.ts';
-import { startWithClient } from '../api-client.ts';
-import { type ReplicaSettings, createReplication } from '../replication.ts';
+import { type ReplicaSettings, createReplication, startWithClient } from '@flotilla/api-client/daemon';
 import { withMigratedServices } from '../../migration/format-0-compose.ts';
 
 export interface ComposeOptions extends Pick<ComposeControllerOptions, 'identity' | 'leaseTtlSeconds' | 'host'> {

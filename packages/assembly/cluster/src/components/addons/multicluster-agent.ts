@@ -4,10 +4,9 @@
  */
 import { loadKubeconfig } from '@flotilla/api-client';
 import { startAgent } from '@flotilla/multicluster';
-import { startWithClient } from '../api-client.ts';
+import { createReplication, startWithClient } from '@flotilla/api-client/daemon';
 import type { CapacityOptions } from './capacity.ts';
 import type { Component } from '../../manager/component.ts';
-import { createReplication } from '../replication.ts';
 
 export const multiclusterAgent: Component<Pick<CapacityOptions, 'kubeconfig' | 'identity' | 'replicas'>> = {
   async start({ kubeconfig, identity, replicas }, { clock, logger, onProblem }) {

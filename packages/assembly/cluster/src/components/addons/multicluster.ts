@@ -13,11 +13,10 @@ import type { CertificateFiles } from '../../pki/cluster-certificates.ts';
 import { loopback } from '../../spec.ts';
 import { addonRights } from '../../objects/addon-rights.ts';
 import { isAddonOff } from '../addon-watch.ts';
-import { startWithClient } from '../api-client.ts';
+import { createReplication, startWithClient } from '@flotilla/api-client/daemon';
 import type { CapacityOptions } from './capacity.ts';
 import { type Component, type ComponentContext, adminApi } from '../../manager/component.ts';
 import { ensureObject, keepObjects } from '../../objects/ensure-object.ts';
-import { createReplication } from '../replication.ts';
 
 export interface MulticlusterOptions extends CapacityOptions {
   readonly hub: Pick<CapacityOptions, 'kubeconfig' | 'userName'> & {

@@ -7,7 +7,7 @@ import { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { WebSocket } from 'ws';
 import { type Clock, type Timer, errorCodeOf, errorMessageOf } from '@flotilla/base';
-import type { SpdySession, SpdyStream } from '@flotilla/cri';
+import type { SpdySession, SpdyStream } from '@flotilla/wire/spdy';
 import { sendOnChannel } from '@flotilla/wire';
 import { streamCreationTimeoutMs } from './spdy-channels.ts';
 

@@ -3,7 +3,7 @@
  * its channels, and names the channel in the `streamtype` header.
  */
 import { sleep, type Clock } from '@flotilla/base';
-import type { SpdySession, SpdyStream } from '@flotilla/cri';
+import type { SpdySession, SpdyStream } from '@flotilla/wire/spdy';
 import type { CommandChannels, WantedStreams } from './command-channels.ts';
 import { parseSize } from './websocket-channels.ts';
 

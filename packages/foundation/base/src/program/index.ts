@@ -1,0 +1,3 @@
+/** What the first file of a program needs. */
+export { runScript, saveCodeCache } from './code-cache.ts';
+export { preventExitDeadlock } from './exit-deadlock.ts';

@@ -1,0 +1,47 @@
+/** Defines the daemon that runs the cluster's DNS server: its flags and how it starts. */
+import type { OptionTable } from '@flotilla/base';
+import { dnsOptions } from './options.ts';
+import { hostResolver } from './upstream/host-resolver.ts';
+import { startDns } from './start.ts';
+import { clientFlags, impersonationFlag, metricsPorts, monitoringFlags, parseMonitoringFlags, startWithClient, syncedCheck } from '@flotilla/api-client/daemon';
+import { type Daemon, parseLogLevel } from '@flotilla/base/daemon';
+
+const table = {
+  ...dnsOptions,
+  ...clientFlags,
+  ...impersonationFlag,
+  ...monitoringFlags,
+} as const satisfies OptionTable;
+
+export const dns: Daemon<typeof table> = {
+  flags: table,
+  start(flags, { logger }) {
+    const { metrics, serve } = parseMonitoringFlags(flags, metricsPorts.dns);
+    const log = logger(parseLogLevel(flags['log-level']));
+    const clientOptions = {
+      kubeconfig: flags.kubeconfig,
+      impersonatedUser: flags.as,
+      transport: flags['api-transport'],
+      fieldManager: 'kube-dns',
+      metrics,
+    };
+    const { address } = flags;
+    return startWithClient(clientOptions, async (client) => {
+      const server = await startDns({
+        client,
+        address,
+        port: flags.port,
+        clusterDomain: flags['cluster-domain'],
+        ...hostResolver({
+          resolvConf: flags['resolv-conf'],
+          hostsFile: flags['hosts-file'],
+          ownAddress: flags.port === 53 ? address : undefined,
+        }),
+        metrics,
+        logger: log,
+      });
+      const daemon = { stopped: server.stopped, ready: server.synced, close: () => server.close() };
+      return serve(daemon, { client, logger: log, readiness: syncedCheck(server.synced) });
+    });
+  },
+};

@@ -1,0 +1,93 @@
+/** Defines the daemon that runs the Service proxy, Flotilla's kube-proxy: its flags and how it starts. */
+import { hostname } from 'node:os';
+import { networkReport } from '@flotilla/api';
+import type { ApiClient } from '@flotilla/api-client';
+import { type OptionTable, endAfter, endAll } from '@flotilla/base';
+import { type PolicyReport, startNetworkReport, withSuspects } from '@flotilla/network';
+import { identifyChild, writeJson } from '@flotilla/linux';
+import { type ProxyOptions, startProxy } from './proxy.ts';
+import { parseProxyMode, proxyOptions } from './options.ts';
+import { type Daemon, parseLogLevel } from '@flotilla/base/daemon';
+import { clientFlags, impersonationFlag, metricsPorts, monitoringFlags, parseMonitoringFlags, startWithClient, syncedCheck } from '@flotilla/api-client/daemon';
+
+const table = {
+  ...proxyOptions,
+  ...clientFlags,
+  ...impersonationFlag,
+  ...monitoringFlags,
+} as const satisfies OptionTable;
+
+export const proxy: Daemon<typeof table> = {
+  flags: table,
+  start(flags, { logger, clock }) {
+    const log = logger(parseLogLevel(flags['log-level']));
+    const { metrics, serve } = parseMonitoringFlags(flags, metricsPorts.proxy);
+    const nodeName = flags['hostname-override'] ?? hostname().toLowerCase();
+    const probing = { isEnabled: flags['probe-nodes'], nodeName, clock, logger: log };
+    const clientOptions = {
+      kubeconfig: flags.kubeconfig,
+      transport: flags['api-transport'],
+      fieldManager: 'kube-proxy',
+      metrics,
+    };
+    /** @param nodeClient has the kubeconfig's own user, because only a node may annotate its Node */
+    const start = (client: ApiClient, nodeClient: ApiClient) =>
+      withSuspects({ ...probing, client }, async (suspects) => {
+        // Report problems on the Node only in nftables mode. In other modes the proxy may lack permission to patch its
+        // Node, so it only logs them.
+        const report =
+          flags['proxy-mode'] === 'nftables'
+            ? startNetworkReport({ client: nodeClient, nodeName, annotation: networkReport.proxy, clock, logger: log })
+            : undefined;
+        const running = await startProxy({
+          nodeName,
+          client,
+          nodeClient,
+          mode: parseProxyMode(flags['proxy-mode']) ?? 'auto',
+          nodePortAddresses: flags['nodeport-addresses'],
+          clusterRanges: flags['cluster-cidr'],
+          nodeLoadBalancers: flags['node-load-balancers'],
+          furtherAddresses: flags['further-addresses']
+            ? { externalAddresses: flags['external-addresses'], virtualAddress: flags['virtual-address'] }
+            : undefined,
+          reservedPorts: flags['reserved-node-ports'],
+          needsExternalIpAllowList: flags['external-ip-allow-list'],
+          clusterOnly: flags['cluster-only'],
+          localDns: flags['local-dns'],
+          suspects,
+          onRulesProblem: report?.set,
+          onPoliciesLoaded: (unenforced) =>
+            writePolicyReport(
+              flags['policies-loaded-file'],
+              flags['allow-unenforced-network-policies'] ? undefined : unenforced,
+            ),
+          metrics,
+          logger: log,
+        }).catch((error: unknown) => endAfter(error, [() => report?.close()]));
+        const close = (): Promise<void> => endAll([() => running.close(), () => report?.close()]);
+        const daemon = { stopped: running.stopped, ready: running.synced, close };
+        return serve(daemon, { client, logger: log, readiness: syncedCheck(running.synced) });
+      });
+    return startWithClient({ ...clientOptions, impersonatedUser: flags.as }, (client) =>
+      flags.as === undefined
+        ? start(client, client)
+        : startWithClient({ ...clientOptions, metrics: undefined }, (nodeClient) => start(client, nodeClient)),
+    );
+  },
+};
+
+type Unenforced = Parameters<NonNullable<ProxyOptions['onPoliciesLoaded']>>[0];
+
+function writePolicyReport(file: string | undefined, unenforced: Unenforced): void {
+  if (file === undefined) return;
+  const policies = (unenforced?.policies ?? []).map(({ metadata: { namespace, name }, spec: { podSelector } }) => ({
+    namespace,
+    name,
+    podSelector,
+  }));
+  writeJson(file, {
+    writer: identifyChild(process.pid),
+    problem: unenforced?.problem,
+    policies,
+  } satisfies PolicyReport);
+}
