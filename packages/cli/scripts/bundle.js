@@ -1,23 +1,17 @@
 /**
- * Bundles the compiled command into packages/cli/dist/bundle: a process loads one file instead of hundreds, which takes a
- * fraction of the time, and a cluster on a laptop is fifteen processes. The threads that write the files of a store,
- * hash passwords, make certificates and renew leases are entries of their own, found by name beside the others.
+ * Bundles the compiled code into packages/cli/dist/bundle, which is all that the npm package has of our code and of every
+ * library. It knows the entry points below, and nothing about their insides. See
+ * docs/internals/decisions/the-command-is-bundled.md.
  *
- * The bundle is all that the npm package has of our code and of every library, LevelDB's binaries included: the package depends on none. What programs
- * import from it (`flotilla/store`, …) is one CommonJS file each, which every module system of Node loads.
- *
- * `--for-up` leaves out what a cluster runs without: the daemons' own scripts, in whose place `start.cjs` runs `program.cjs`, the
- * type declarations, the package `flotilla-store`, sbom.cdx.json and LICENSES.txt. The Makefile knows a complete bundle by that last file. `--into DIRECTORY` writes the bundle elsewhere.
+ * `--for-up` leaves out what a cluster runs without: the type declarations, the package `flotilla-store`, sbom.cdx.json
+ * and LICENSES.txt. The Makefile knows a complete bundle by that last file. `--into DIRECTORY` writes the bundle elsewhere.
  */
-import { createHash } from 'node:crypto';
-import { copyFileSync, cpSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, cpSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { readScript } from '@flotilla/base/child-process';
-import { daemons } from '@flotilla/cluster/daemon';
-import { machineCatalog } from '@flotilla/machines';
 import { build } from 'esbuild';
 import {
   descriptionsSource,
@@ -26,6 +20,7 @@ import {
   listBundledLibraries,
 } from './bundled-libraries.js';
 import { typeLibraries, writeEntryTypes } from './entry-types.js';
+import { linkPrograms } from './link.js';
 import { writeStorePackage } from './store-package.js';
 import { root, workspaces } from './workspaces.js';
 import * as x509 from './x509.js';
@@ -62,12 +57,13 @@ const required = new Set(['crypto', 'fs', 'http']);
 
 const onDemand = {
   name: 'on-demand',
-  setup({ onResolve, onLoad }) {
+  setup({ initialOptions, onResolve, onLoad }) {
     const filter = new RegExp(`^(node:)?(${[...seldomNeeded, ...required].join('|')})$`);
     onResolve({ filter, namespace: 'file' }, ({ path, kind, resolveDir }) => {
       const name = path.replace(/^node:/, '');
       if (seldomNeeded.has(name)) return { path, namespace: 'late', pluginData: resolveDir };
-      return kind === 'require-call' ? undefined : { path: name, namespace: 'builtin' };
+      // Chunks become scripts, which use `require` anyway.
+      return kind === 'require-call' || initialOptions.splitting ? undefined : { path: name, namespace: 'builtin' };
     });
     onLoad({ filter: /./, namespace: 'builtin' }, ({ path }) => ({
       contents: `module.exports = require('node:${path}');`,
@@ -139,60 +135,6 @@ const embeddedScripts = {
 /** The platforms for which the npm package ships LevelDB's prebuilt binaries. */
 const levelSystems = ['darwin-x64+arm64', 'linux-arm64', 'linux-x64', 'win32-x64'];
 
-/**
- * Escapes all non-ASCII characters, because bundled scripts are loaded as one byte per character. esbuild escapes them
- * in strings, but not in regular expressions, such as the one that matches durations in `µs`.
- */
-function inAscii(text) {
-  return text.replace(/[\u0080-\uffff]/g, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`);
-}
-
-/**
- * An esbuild plugin that starts each output file with a comment line that holds a SHA-256 digest of the rest of the
- * file.
- */
-const signed = {
-  name: 'signed',
-  setup({ initialOptions, onEnd }) {
-    initialOptions.write = false;
-    onEnd(({ outputFiles }) => {
-      for (const { path, text } of outputFiles) {
-        const contents = inAscii(text);
-        const digest = createHash('sha256').update(contents).digest('hex').slice(0, 40);
-        writeFileSync(path, `//${digest}\n${contents}`);
-      }
-    });
-  },
-};
-
-/**
- * The compiled files that load components or commands lazily with `import()`: the component catalogs and all modules of
- * the CLI.
- */
-const lazyImporters = [
-  ...[
-    'assembly/cluster/dist/plan/standard-components.js',
-    'assembly/cluster/dist/plan/addons.js',
-    'assembly/local-cluster/dist/plan/catalog.js',
-    'assembly/machines/dist/plan/catalog.js',
-  ],
-  ...readdirSync(`${root}packages/cli/src`, { recursive: true }).map(
-    (path) => `cli/dist/${path.replaceAll('\\', '/').replace(/[.]ts$/, '.js')}`,
-  ),
-]
-  .filter((path) => path.endsWith('.js'))
-  .map((path) => `${root}packages/${path}`);
-/**
- * Matches exactly the paths that `lazyImporters` load with `import()`. The filter is narrow because each import that a
- * plugin's filter matches costs a call from the esbuild process to this process.
- */
-const lazyPath = new RegExp(
-  `^(${lazyImporters
-    .flatMap((file) => [...readFileSync(file, 'utf8').matchAll(/import\(['"](.+?)['"]\)/g)])
-    .map(([, path]) => path.replaceAll('.', '[.]'))
-    .join('|')})$`,
-);
-
 const options = {
   absWorkingDir: root,
   outdir: `${outdir}.new`,
@@ -211,7 +153,11 @@ const options = {
   metafile: true,
 };
 const plugins = [onDemand, ownFiles, embeddedScripts];
-const main = 'packages/cli/dist/main.js';
+/** The programs of `programs.chunks`. Each `import()` in them starts a chunk that is loaded on demand. */
+const programs = {
+  flotilla: 'packages/cli/dist/main.js',
+  'test-cluster': 'packages/sdk/dist/test-cluster/cluster-script.js',
+};
 
 rmSync(`${outdir}.new`, { recursive: true, force: true });
 mkdirSync(`${outdir}.new`);
@@ -235,7 +181,7 @@ const script = {
   define: { ...options.define, 'import.meta.url': 'bundleUrl' },
   banner: { js: `"use strict";${bundleUrl}` },
 };
-/** Build options for the small launcher scripts, which run the large scripts with a V8 code cache. */
+/** Build options for the small launcher scripts, which run a program of `programs.chunks`. */
 const starters = {
   ...script,
   entryPoints: {
@@ -286,45 +232,6 @@ const publicFiles = Object.entries(publicEntries).map(([name, path]) => ({
   lineLimit: 120,
   plugins: name === 'cluster' ? [throughClient, ...plugins] : plugins,
 }));
-/**
- * Build options for the scripts that run with a V8 code cache. Each script is wrapped in one function, which
- * `code-cache.ts` calls.
- */
-const kept = {
-  ...script,
-  // Compile `import()` to `require()`, because on Node 20 a script that was loaded from a code cache cannot use
-  // `import()`.
-  supported: { 'dynamic-import': false },
-  banner: { js: `(function(require,__filename,keepCode){${script.banner.js}` },
-  footer: { js: '})' },
-  plugins: [signed, ...plugins],
-};
-const processes = daemons.map(({ kind }) => ({
-  ...kept,
-  entryPoints: { [`${kind}-process`]: main },
-  plugins: [onlyImports((path) => path.includes('/components/') && basename(path) === `${kind}.js`), ...kept.plugins],
-}));
-/**
- * Build options for the long-running processes of a server or worker. Each gets a script with only the code that it
- * needs, because these processes run for months and V8 keeps the whole source of a script in memory.
- */
-const hostProcesses = Object.entries({
-  agent: (path) => path.endsWith('/process-group') || isComponentOf('agent', path),
-  'control-plane': (path) => path.endsWith('/process-group') || isComponentOf('control-plane', path),
-  resume: (path) => path === './machine.js' || isComponentOf('supervisor', path),
-}).map(([word, isNeeded]) => ({
-  ...kept,
-  entryPoints: { [`${word}-process`]: main },
-  // Also include `run-program.js`, the CLI's parser, because a user may type a command such as `flotilla agent` by
-  // hand.
-  plugins: [onlyImports((path) => path.endsWith('/run-program.js') || isNeeded(path)), ...kept.plugins],
-}));
-const program = { ...kept, entryPoints: { program: main } };
-const clusterScript = {
-  ...kept,
-  entryPoints: { 'cluster-script': 'packages/sdk/dist/test-cluster/cluster-script.js' },
-  plugins: [onlyImports((path) => !/[/](node[/](?!nodes[.])|store[.]js$)/.test(path)), ...kept.plugins],
-};
 /** Build options for the web dashboard, which the API server serves. */
 const dashboard = {
   absWorkingDir: root,
@@ -345,20 +252,12 @@ const storeScript = {
   ...script,
   banner: { js: `"use strict";${refuseUnsupportedHost('flotilla-store')}${bundleUrl}` },
   lineLimit: 120,
-  plugins: [onlyImports((path) => basename(path) === 'store.js'), ...plugins],
+  plugins,
 };
-const built = await Promise.all(
-  [
-    threads,
-    starters,
-    ...libraries,
-    ...publicFiles,
-    program,
-    ...(isComplete ? [...processes, ...hostProcesses] : []),
-    clusterScript,
-    dashboard,
-  ].map((one) => build(one)),
-);
+const built = await Promise.all([
+  linkPrograms({ ...options, entryPoints: programs, define: script.define, plugins }, `${outdir}.new/programs.chunks`),
+  ...[threads, starters, ...libraries, ...publicFiles, dashboard].map((one) => build(one)),
+]);
 const prebuilds = `${root}node_modules/classic-level/prebuilds`;
 for (const system of levelSystems) {
   cpSync(`${prebuilds}/${system}`, `${outdir}.new/prebuilds/${system}`, { recursive: true });
@@ -370,7 +269,11 @@ if (isComplete) {
   writeEntryTypes({ entries: publicEntries, root, directory: `${outdir}.new/types` });
   const metafiles = built.map(({ metafile }) => metafile);
   if (flags.into === undefined) {
-    const entries = { library: publicEntries.store, command: main, threads: threads.entryPoints };
+    const entries = {
+      library: publicEntries.store,
+      command: 'packages/state-store/store-server/dist/bin.js',
+      threads: threads.entryPoints,
+    };
     await writeStorePackage({ bundle: `${outdir}.new`, metafiles, options: storeScript, entries });
   }
   const bundled = listBundledLibraries({
@@ -383,30 +286,3 @@ if (isComplete) {
 }
 rmSync(outdir, { recursive: true, force: true });
 renameSync(`${outdir}.new`, outdir);
-
-/** Returns true if the machine process named `process` runs a component that is loaded from the module `path`. */
-function isComponentOf(process, path) {
-  return machineCatalog.entries.some(
-    ({ kind, group, summary, load }) =>
-      String(load).includes(path) && process === (group ?? (summary === undefined ? 'supervisor' : kind)),
-  );
-}
-
-/**
- * Returns an esbuild plugin that omits the lazily loaded components and commands from a script, except those whose path
- * `isNeeded` accepts.
- */
-function onlyImports(isNeeded) {
-  return {
-    name: 'only-imports',
-    setup({ onResolve, onLoad }) {
-      onResolve({ filter: lazyPath }, ({ path, kind, importer }) => {
-        const isLazy = kind === 'dynamic-import' && lazyImporters.includes(importer);
-        return isLazy && !isNeeded(path) ? { path, namespace: 'left-out' } : undefined;
-      });
-      onLoad({ filter: /./, namespace: 'left-out' }, ({ path }) => ({
-        contents: `throw new Error('${path} is not part of this script');`,
-      }));
-    },
-  };
-}

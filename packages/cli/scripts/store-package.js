@@ -26,7 +26,7 @@ export async function writeStorePackage({ bundle, metafiles, options, entries })
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory);
 
-  const needed = listNeededFiles(bundle, ['store.cjs', 'store-process.cjs']);
+  const needed = listNeededFiles(bundle, ['store.cjs']);
   const threadOf = (file) => entries.threads[basename(file, '.js')];
   const sharing = needed.filter((file) => threadOf(file) && statSync(`${bundle}/${file}`).size >= smallScriptBytes);
   const copied = needed.filter((file) => !sharing.includes(file));
@@ -46,11 +46,7 @@ export async function writeStorePackage({ bundle, metafiles, options, entries })
   // Node finds the named exports of a CommonJS module by reading its text, so they are spelled out.
   const exported = Object.keys(createRequire(import.meta.url)(resolve(bundle, 'store.cjs'))).join(', ');
   write('store.cjs', `const { ${exported} } = require('./shared.cjs').library();\nmodule.exports = { ${exported} };\n`);
-  write(
-    'command.cjs',
-    "#!/usr/bin/env node\nprocess.argv.splice(2, 0, 'store');\nrequire('./shared.cjs').command();\n",
-    0o755,
-  );
+  write('command.cjs', "#!/usr/bin/env node\nrequire('./shared.cjs').command();\n", 0o755);
   for (const file of sharing) {
     write(
       file,

@@ -12,11 +12,9 @@ import {
 } from './cluster-choice/choose-cluster.ts';
 import { pathWord } from './cluster-choice/hints.ts';
 import { withChoice } from './cluster-choice/cluster-flags.ts';
+import { findCommand } from './command-table.ts';
 
-const sharedVerbs = ['apply', 'delete', 'get', 'logs', 'top'];
-
-export const kubectlOnlyVerbs =
-  `annotate api-resources api-versions attach auth autoscale certificate cluster-info config
+const kubectlOnlyVerbs = `annotate api-resources api-versions attach auth autoscale certificate cluster-info config
   cordon cp create debug describe diff drain edit events exec explain expose kustomize label patch port-forward replace
   rollout run scale set taint uncordon wait`.split(/\s+/);
 
@@ -26,15 +24,29 @@ export function isForKubectl(args: readonly string[], { code }: CommanderError):
   // If the command starts with a flag, look for the verb in all arguments, because kubectl also accepts flags before
   // the verb.
   const candidates = args[0]?.startsWith('-') ? args : args.slice(0, 1);
-  return candidates.some((arg) => sharedVerbs.includes(arg) || kubectlOnlyVerbs.includes(arg));
+  return candidates.some((arg) => findCommand(arg)?.isKubectlVerb || kubectlOnlyVerbs.includes(arg));
 }
 
 /**
- * Rewrites `-n=shop` as `-nshop` for the verbs shared with kubectl. kubectl reads `-n=shop` as `-n shop`, but commander
- * would treat the `=` as part of the value.
+ * Maps commands of minikube, kind and k3d to the Flotilla equivalent to suggest. Commander's spelling-based suggestion
+ * would be wrong, for example `top` for `stop`.
  */
-export function withKubectlSyntax(args: readonly string[]): readonly string[] {
-  return sharedVerbs.includes(args[0] ?? '') ? args.map((arg) => arg.replace(/^(-[cflno])=(?=.)/, '$1')) : args;
+const counterparts = new Map([
+  ['start', '`flotilla up --detach`'],
+  ['stop', '`flotilla down`'],
+  ['service', '`flotilla url NAME`'],
+  ['tunnel', '`flotilla url NAME`: load balancers answer without a tunnel'],
+  ['profile', '`flotilla list`'],
+  ['load', '`flotilla image load`'],
+  ['build', '`flotilla image build` or `flotilla compose build`'],
+]);
+
+/** @throws OperatingError `INVALID_OPTIONS` with what to type instead, if the command is another program's */
+export function refuseForeignCommand(args: readonly string[], env: KubeconfigChoice['env']): void {
+  const [word = ''] = args;
+  if (kubectlOnlyVerbs.includes(word)) throw new OperatingError('INVALID_OPTIONS', kubectlHint(args, env));
+  const counterpart = counterparts.get(word);
+  if (counterpart) throw new OperatingError('INVALID_OPTIONS', `there is no command ${word}; use ${counterpart}`);
 }
 
 /**

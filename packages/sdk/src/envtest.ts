@@ -18,8 +18,8 @@ import {
   markHandled,
   errorMessageOf,
 } from '@flotilla/base';
-import { apiServer } from '@flotilla/cluster/apiserver';
-import type { Daemon } from '@flotilla/base/daemon';
+import { daemon as apiServer } from '@flotilla/cluster/apiserver';
+import { type Daemon, daemonMain } from '@flotilla/base/daemon';
 import {
   type EphemeralCluster,
   type EphemeralClusterOptions,
@@ -39,7 +39,7 @@ const table = {
   'allow-privileged': { kind: 'boolean', default: true, help: 'Privileged containers are always allowed' },
 } as const satisfies OptionTable;
 
-export const envtest: Daemon<typeof table> = {
+export const daemon: Daemon<typeof table> = {
   flags: table,
   async start(flags, context) {
     if (!flags['allow-privileged']) {
@@ -157,3 +157,5 @@ export async function untilNamespaceChanges(store: EtcdClient, signal: AbortSign
   }
   signal.throwIfAborted();
 }
+
+export const main = daemonMain('envtest', daemon);

@@ -10,12 +10,21 @@ export { addonInformer, isAddonOff } from './components/addon-watch.ts';
 export type { ComposeOptions } from './components/addons/compose.ts';
 export type { MulticlusterOptions } from './components/addons/multicluster.ts';
 export { type IpRoute, queryIp, routedNetworks } from './ip-routes.ts';
-export { type AdminClients, type Component, type ComponentContext, type Shared, adminApi, requireProvided, startComponent } from './manager/component.ts';
+export {
+  type AdminClients,
+  type Component,
+  type ComponentContext,
+  type Shared,
+  adminApi,
+  requireProvided,
+  startComponent,
+} from './manager/component.ts';
 export { type PodWait, nodeDirectories, openPodShutdown } from './node-lifecycle/pod-shutdown.ts';
 export {
   resolveConfigFile,
   defaultConfigName,
   packageFiles,
+  readPackageVersion,
   resolveSchedulerConfigFile,
   shippedConfig,
 } from './package-files.ts';
@@ -71,7 +80,22 @@ export {
   storeTls,
 } from './plan/planning.ts';
 export { standardComponents } from './plan/standard-components.ts';
-export { type ApiLoadBalancerSpec, type ApiServerSpec, type ClusterSpec, type Machine, type NetworkSpec, type NodeSettings, type RuntimeSpec, type ServerRole, type StoreSpec, type StoreTlsFiles, type Timings, apiServerName, loopback, serviceOffsets } from './spec.ts';
+export {
+  type ApiLoadBalancerSpec,
+  type ApiServerSpec,
+  type ClusterSpec,
+  type Machine,
+  type NetworkSpec,
+  type NodeSettings,
+  type RuntimeSpec,
+  type ServerRole,
+  type StoreSpec,
+  type StoreTlsFiles,
+  type Timings,
+  apiServerName,
+  loopback,
+  serviceOffsets,
+} from './spec.ts';
 export {
   adminKubeconfig,
   currentContextIn,
@@ -109,7 +133,19 @@ export {
   shellExports,
   writeRunning,
 } from './state/running-file.ts';
-export { type StateDirectory, defaultMachineState, isLocalCluster, machineRunDirectory, makeDirectory, makeStateDirectory, prepareStateDirectory, projectMarker, stateDirectory, stateDirectoryAt, hasMemberLostData } from './state/state-directory.ts';
+export {
+  type StateDirectory,
+  defaultMachineState,
+  isLocalCluster,
+  machineRunDirectory,
+  makeDirectory,
+  makeStateDirectory,
+  prepareStateDirectory,
+  projectMarker,
+  stateDirectory,
+  stateDirectoryAt,
+  hasMemberLostData,
+} from './state/state-directory.ts';
 export { ownerProblem } from './state/ownership.ts';
 export { projectsDirectory, stateHome } from './state/state-home.ts';
 export {

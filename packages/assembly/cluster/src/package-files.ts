@@ -1,5 +1,5 @@
 /** Paths of the files that ship in the npm package. */
-import { existsSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
 /**
@@ -19,6 +19,10 @@ export const packageFiles = {
   /** The include directory of the .proto files. */
   proto: packageFile('proto'),
 } as const;
+
+export function readPackageVersion(): string {
+  return (JSON.parse(readFileSync(packageFiles.manifest, 'utf8')) as { readonly version: string }).version;
+}
 
 /** The name of the config that `flotilla up` uses without `--config`. */
 export const defaultConfigName = 'single';

@@ -7,10 +7,9 @@ import type { ProgramContext } from '../terminal/context.ts';
 
 type AddonsFlags = ClusterChoice & { readonly kubeconfig?: string };
 
-export function addAddonsCommands(program: Command, { screen, env, signal, waits }: ProgramContext): void {
+export function defineAddons(parent: Command, { screen, env, signal, waits }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
   const load = () => import('./addons.ts');
-  const parent = program.command('addons').description('list, enable and disable add-ons');
   const command = (name: string): Command =>
     withChoice(parent.command(name)).option(
       '--kubeconfig <file>',

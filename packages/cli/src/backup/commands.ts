@@ -36,10 +36,7 @@ function withRepository(command: Command): Command {
     .option('--ssh-known-hosts <file>', "known_hosts file with the SFTP server's key (default: root's known_hosts)");
 }
 
-function addBackupGroup(program: Command, context: ProgramContext): void {
-  const backup = program
-    .command('backup')
-    .description('back up a multi-machine cluster to a restic repository or to a single file; run this on a server');
+export function defineBackup(backup: Command, context: ProgramContext): void {
   withRepository(withMachineState(backup.command('schedule')))
     .description('set up, show or change scheduled restic backups of the store, keys, volumes and shared images')
     .option('--interval <duration>', 'time between backups; with 0, only `backup now` takes backups (initially 24h)')
@@ -108,9 +105,8 @@ function addBackupGroup(program: Command, context: ProgramContext): void {
     );
 }
 
-function addRestore(program: Command, context: ProgramContext): void {
-  withRepository(withSetUp(program.command('restore [file]')))
-    .description('restore a cluster from a repository or a backup file, with this new machine as its only server')
+export function defineRestore(command: Command, context: ProgramContext): void {
+  withRepository(withSetUp(command.arguments('[file]')))
     .option('--backup <id>', 'ID of the store backup to restore, from `backup list` (default: the newest)')
     .option(
       '--virtual-ip <address>',
@@ -121,7 +117,7 @@ function addRestore(program: Command, context: ProgramContext): void {
       "confirm that the old cluster's machines are off; removes their nodes and restores all volumes here",
     )
     .addOption(new Option(...passphrase).conflicts('repository'))
-    .action(async (file: string | undefined, flags: RestoreFlags & PassphraseFlags, command: Command) => {
+    .action(async (file: string | undefined, flags: RestoreFlags & PassphraseFlags) => {
       if (file === undefined) return (await loadRepository()).restore(flags, context);
       if ([...repositoryFlags, 'backup', 'oldMachinesAreOff'].some((name) => name in flags))
         command.error('error: repository flags cannot be used when restoring from a backup file');
@@ -152,17 +148,15 @@ export function addVolumeRestore(volume: Command, context: ProgramContext): void
     );
 }
 
-export function addBackupCommands(program: Command, context: ProgramContext): void {
-  addBackupGroup(program, context);
-  addRestore(program, context);
-  withMachineState(program.command('recover'))
-    .description("recover from a lost quorum by continuing with only this server; the server's old data is kept")
+export function defineRecover(command: Command, context: ProgramContext): void {
+  withMachineState(command)
     .option('--snapshot <file>', "recover from this snapshot instead of the server's current data")
     .option('--force', 'recover even if the cluster is still serving requests')
     .option('--foreground', 'run in the foreground instead of starting the systemd unit')
     .action(async (flags: RecoverFlags) => (await load()).recover(flags, context));
+}
 
-  const snapshot = program.command('snapshot').description("manage this server's snapshots of the store");
+export function defineSnapshot(snapshot: Command, context: ProgramContext): void {
   withMachineState(snapshot.command('list'))
     .description('list the snapshots on this server')
     .action(async (flags: StateFlags) => (await load()).listSnapshots(flags, context));

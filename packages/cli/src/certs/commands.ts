@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import type { ProgramContext } from '../terminal/context.ts';
 import { certsHelp, runCerts } from './certs.ts';
 
-export function addCertsCommand(program: Command, { screen }: ProgramContext): void {
+export function defineCerts(command: Command, { screen }: ProgramContext): void {
   interface CertsFlags {
     readonly dir: string;
     readonly client?: readonly string[];
@@ -12,9 +12,8 @@ export function addCertsCommand(program: Command, { screen }: ProgramContext): v
     readonly force?: boolean;
   }
   const gather = (value: string, before: readonly string[] = []): readonly string[] => [...before, value];
-  program
-    .command('certs [members...]')
-    .description('generate a CA and TLS certificates for store members and clients')
+  command
+    .arguments('[members...]')
     .option('--dir <directory>', 'output directory', 'certs')
     .option('--client <name>', 'generate a certificate for this client; may be repeated', gather)
     .option('--days <days>', 'number of days for which the certificates are valid', '365')

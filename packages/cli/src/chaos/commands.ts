@@ -27,13 +27,12 @@ Examples:
   flotilla chaos --duration 10m --report chaos.svg
   flotilla chaos --seed 7 -- npm test          run your tests during a repeatable schedule of faults`;
 
-export function addChaosCommand(program: Command, context: ProgramContext): void {
+export function defineChaos(command: Command, context: ProgramContext): void {
   const components = new Argument(
     '[components...]',
     'components whose leader gets the faults (default: all that have replicas)',
   );
-  withNamedChoice(program.command('chaos'))
-    .description("kill, pause or partition a cluster's leaders under load, and verify that nothing is lost")
+  withNamedChoice(command)
     .usage('[options] [components...] [-- COMMAND]')
     // Commander appends the words of COMMAND to the components, so `splitArguments` checks the choices instead.
     .addArgument(components.choices(roles).argParser((word, words?: string[]) => [...(words ?? []), word]))
@@ -50,7 +49,7 @@ export function addChaosCommand(program: Command, context: ProgramContext): void
     .option('--report <file>', 'draw leaders, faults and latencies on a timeline, as an SVG picture')
     .addOption(new Option('-o, --output <format>', 'output format').choices(['json']))
     .addHelpText('after', help)
-    .action(async (words: string[], flags: ChaosFlags, command: Command) => {
+    .action(async (words: string[], flags: ChaosFlags) => {
       const split = splitArguments(words, command);
       await (await import('./chaos.ts')).runChaos(split, flags, context);
     });

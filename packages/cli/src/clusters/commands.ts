@@ -12,7 +12,7 @@ Example:
   parent$ flotilla clusters kubeconfig shop-7 > shop-7.json
   parent$ kubectl --kubeconfig shop-7.json get nodes`;
 
-export function addClustersCommands(program: Command, { screen, env, signal, waits }: ProgramContext): void {
+export function defineClusters(clusters: Command, { screen, env, signal, waits }: ProgramContext): void {
   const load = () => import('./clusters.ts');
   const run = async (
     flags: KubeFlags,
@@ -28,10 +28,7 @@ export function addClustersCommands(program: Command, { screen, env, signal, wai
     await commands.withSession(context, (session) => use(commands, session));
   };
   const gather = (value: string, before: readonly string[] = []): readonly string[] => [...before, value];
-  const clusters = program
-    .command('clusters')
-    .description('join child clusters to a parent cluster, access them through the parent, and deploy to them')
-    .addHelpText('after', example);
+  clusters.addHelpText('after', example);
   const command = (usage: string, description: string): Command =>
     withChoice(clusters.command(usage).description(description)).option(
       '--kubeconfig <file>',

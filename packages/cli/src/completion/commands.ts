@@ -41,16 +41,17 @@ Add the line for your shell to its startup file:
   ~/.zshrc, after compinit     eval "$(flotilla completion zsh)"
   ~/.config/fish/config.fish   flotilla completion fish | source`;
 
-export function addCompletionCommands(program: Command, { screen }: ProgramContext): void {
-  program
-    .command('completion')
-    .description('print the completion script for a shell')
+export function defineCompletion(command: Command, { screen }: ProgramContext): void {
+  command
     .addArgument(new Argument('<shell>', 'the shell').choices(Object.keys(scripts)))
     .addHelpText('after', setUp)
     .action((shell: keyof typeof scripts) => screen.write(scripts[shell]));
-  program.command('__complete [words...]', { hidden: true }).action((words: string[]) => {
+}
+
+export function defineComplete(command: Command, { screen }: ProgramContext): void {
+  command.arguments('[words...]').action((words: string[]) => {
     const current = words.at(-1) ?? '';
-    const found = candidates(positionAfter(program, words.slice(0, -1)), current);
+    const found = candidates(positionAfter(command.parent ?? command, words.slice(0, -1)), current);
     screen.write(found.flatMap((line) => (line.startsWith(current) ? `${line}\n` : [])).join(''));
   });
 }

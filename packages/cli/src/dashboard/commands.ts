@@ -6,11 +6,10 @@ import { chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import { type KubeFlags, withKube } from '../cluster-choice/cluster-flags.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 
-export function addDashboardCommand(program: Command, { screen, env, signal }: ProgramContext): void {
-  withKube(program.command('dashboard'))
-    .description('serve the web dashboard on this machine, with the permissions of your kubeconfig')
+export function defineDashboard(command: Command, { screen, env, signal }: ProgramContext): void {
+  withKube(command)
     .option('--port <number>', 'port on 127.0.0.1; 0 picks a free port', '0')
-    .action(async (flags: KubeFlags & { port: string }, command: Command) => {
+    .action(async (flags: KubeFlags & { port: string }) => {
       const { startDashboardProxy, whyUnavailable } = await import('./dashboard-proxy.ts');
       const proxy = await startDashboardProxy(chooseKubeconfig({ ...flags, env }), Number(flags.port));
       const problem = await whyUnavailable(proxy);

@@ -22,9 +22,8 @@ Example:
 
 Guide: docs/guides/grpc-clients.md`;
 
-export function addEndpointsCommand(program: Command, { screen }: ProgramContext): void {
-  withNamedChoice(program.command('endpoints'))
-    .description('print the gRPC endpoints and certificate paths of the store and the API server')
+export function defineEndpoints(command: Command, { screen }: ProgramContext): void {
+  withNamedChoice(command)
     .addOption(new Option('-o, --output <format>', 'output format').choices(['env', 'json']).default('env'))
     .addHelpText('after', help)
     .action(async (flags: EndpointsFlags) => screen.write((await import('./endpoints.ts')).endpointsText(flags)));

@@ -3,12 +3,7 @@ import { type Command, InvalidArgumentError } from 'commander';
 import type { ProgramContext } from '../terminal/context.ts';
 import type { FilesFlags } from './files.ts';
 
-export function addFilesCommands(program: Command, context: ProgramContext): void {
-  const group = program
-    .command('files')
-    .description(
-      'remove or take ownership of files that containers have created in your directories under other user IDs',
-    );
+export function defineFiles(group: Command, context: ProgramContext): void {
   const actions = [
     [
       'rm',

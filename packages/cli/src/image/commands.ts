@@ -5,11 +5,10 @@ import type { BuildFlags } from './image-build.ts';
 import type { ImageFlags } from './image.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 
-export function addImageCommands(program: Command, { screen, env, signal, waits }: ProgramContext): void {
+export function defineImage(group: Command, { screen, env, signal, waits }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
   const context = { env, signal, waits, report: say };
   const load = () => import('./image.ts');
-  const group = program.command('image').description('build, load, pull, push, list and remove images');
   const gather = (value: string, before: readonly string[] = []): readonly string[] => [...before, value];
   withRegistries(group.command('build <directory>'))
     .description('build an image from a Dockerfile, and restart the workloads that use its tag')

@@ -20,12 +20,12 @@ const withoutSupervisor = ['--detach', '--service', '--help', '-h'];
  * Re-executes `flotilla up` in a clean environment if this process would otherwise become a supervisor with the user's
  * Node.js options. Node before 22.15 has no `process.execve`. There, this process spawns the supervisor as a child and
  * forwards signals to it, and the child exits if this process is killed.
- * @param args the arguments after `flotilla`
+ * @param args the arguments after `flotilla up`
  * @returns the supervisor's exit code, or undefined if no restart is needed and this process should run the command
  *   itself
  */
 export async function restartInClusterEnvironment(args: readonly string[]): Promise<number | undefined> {
-  if (args[0] !== 'up' || args.some((word) => withoutSupervisor.includes(word))) return undefined;
+  if (args.some((word) => withoutSupervisor.includes(word))) return undefined;
   if (process.env[standInVariable] !== undefined) endWithParent();
   if (isClusterEnvironment(process.env)) return undefined;
   const [env, argv] = [clusterEnvironment(process.env), process.argv.slice(1)];

@@ -10,10 +10,9 @@ import { type TimeoutFlag, createPodWait, withPodTimeout } from '../terminal/pod
 import type { KubeconfigFlags } from './kubeconfig.ts';
 import type { ListFlags } from './list.ts';
 
-export function addLocalCommands(program: Command, context: ProgramContext): void {
+export function defineDown(command: Command, context: ProgramContext): void {
   const { screen } = context;
-  withPodTimeout(withNameArgument(program.command('down')))
-    .description('stop a local cluster, and give each pod its grace period to exit')
+  withPodTimeout(withNameArgument(command))
     .option('--service', 'also remove the systemd unit or launchd agent that `up --service` installed')
     .action(async (_name: unknown, flags: ClusterChoice & TimeoutFlag & { service?: boolean }) => {
       const { removeService, runDown } = await import('./down.ts');
@@ -21,12 +20,17 @@ export function addLocalCommands(program: Command, context: ProgramContext): voi
       if (flags.service === true) screen.write(`${await removeService(flags, podWait)}\n`);
       else screen.write(`cluster ${await runDown(flags, podWait)} is down\n`);
     });
-  withState(program.command('list'))
-    .description('list your local clusters, from all projects')
+}
+
+export function defineList(command: Command, context: ProgramContext): void {
+  const { screen } = context;
+  withState(command)
     .addOption(new Option('-o, --output <format>', 'output format').choices(['json']))
     .action(async (flags: ListFlags) => screen.write(`${(await import('./list.ts')).listText(flags)}\n`));
-  withNamedChoice(program.command('kubeconfig'))
-    .description("print a cluster's kubeconfig, or merge it into your own kubeconfig")
+}
+
+export function defineKubeconfig(command: Command, context: ProgramContext): void {
+  withNamedChoice(command)
     .option(
       '--merge [file]',
       "add the cluster's context to this file (default: $KUBECONFIG, or ~/.kube/config), and switch to that context",
@@ -34,10 +38,13 @@ export function addLocalCommands(program: Command, context: ProgramContext): voi
     .option('--keep-context', 'with --merge, do not switch the current context')
     .addOption(new Option('--path', "print the kubeconfig's path instead of its content").conflicts('merge'))
     .action(async (flags: KubeconfigFlags) => (await import('./kubeconfig.ts')).runKubeconfig(flags, context));
-  withPodTimeout(withNameArgument(program.command('destroy')))
-    .description('stop a local cluster, and delete its objects and volumes')
+}
+
+export function defineDestroy(command: Command, context: ProgramContext): void {
+  const { screen } = context;
+  withPodTimeout(withNameArgument(command))
     .option('-y, --yes', "do not ask for confirmation; a parent directory's cluster must also be named")
-    .action(async (_name: unknown, flags: ClusterChoice & TimeoutFlag & { yes?: boolean }, command: Command) => {
+    .action(async (_name: unknown, flags: ClusterChoice & TimeoutFlag & { yes?: boolean }) => {
       const { runDestroy } = await import('./destroy.ts');
       const cluster = await runDestroy(
         { ...flags, name: namedCluster(flags), isPlaceNamed: command.getOptionValueSource('stateDir') === 'cli' },
@@ -46,10 +53,8 @@ export function addLocalCommands(program: Command, context: ProgramContext): voi
       );
       screen.write(`cluster ${cluster} is destroyed\n`);
     });
-  program
-    .command('doctor')
-    .description(
-      'check whether this machine has the features that Flotilla needs, and show how to fix any that are missing',
-    )
-    .action(async () => (await import('./doctor.ts')).runDoctor(context));
+}
+
+export function defineDoctor(command: Command, context: ProgramContext): void {
+  command.action(async () => (await import('./doctor.ts')).runDoctor(context));
 }

@@ -7,17 +7,7 @@ import { OperatingError } from '@flotilla/base';
 import { type ChildProcess, spawn } from '@flotilla/base/child-process';
 import { type StateDirectory, prepareStateDirectory } from '@flotilla/cluster';
 import { clusterEnvironment } from '@flotilla/local-cluster';
-
-/**
- * The environment variable that marks the background process of `up --detach` (value `1`) or `up --service` (value
- * `service`). With `--detach`, the parent waits for progress messages from that process.
- */
-export const detachedVariable = 'FLOTILLA_DETACHED';
-
-type DetachedMessage =
-  | { readonly type: 'output'; readonly text: string }
-  | { readonly type: 'ready' }
-  | { readonly type: 'failed'; readonly message: string };
+import { type DetachedMessage, detachedVariable } from '../terminal/parent.ts';
 
 interface DetachedOptions {
   /** The arguments after `flotilla`. */
@@ -67,17 +57,5 @@ function untilReady(
     });
     child.on('error', (error) => fail(`the background process could not be started: ${error.message}`));
     child.on('exit', () => fail(`the background process ended before the cluster was ready; see ${log}`));
-  });
-}
-
-/**
- * Sends a message to the parent `up --detach` process. Does nothing if there is no such parent, or if it has
- * disconnected.
- */
-export function tellParent(message: DetachedMessage): Promise<void> {
-  return new Promise((resolve) => {
-    if (process.env[detachedVariable] === undefined || !process.send || !process.connected) return resolve();
-    // Send errors are ignored, because the parent may have exited.
-    process.send(message, undefined, {}, () => resolve());
   });
 }

@@ -41,7 +41,7 @@ import { nearestStateBase } from '../cluster-choice/project.ts';
 import { type LiveScreen, type Screen, createLiveScreen } from '../terminal/screen.ts';
 import type { CommandWaits } from '../terminal/waits.ts';
 import { flagsToChoose } from '../cluster-choice/choose-cluster.ts';
-import { detachedVariable } from './detached.ts';
+import { detachedVariable } from '../terminal/parent.ts';
 import { type StartRequest, digestConfig } from './request.ts';
 import { serviceSpec } from './service.ts';
 

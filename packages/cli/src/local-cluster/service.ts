@@ -18,7 +18,7 @@ import {
 import { ownCommand, pathWord, stateFlag } from '../cluster-choice/hints.ts';
 import { findState } from '../cluster-choice/project.ts';
 import type { ProgramContext } from '../terminal/context.ts';
-import { detachedVariable } from './detached.ts';
+import { detachedVariable } from '../terminal/parent.ts';
 import type { StartFlags } from './request.ts';
 
 /**

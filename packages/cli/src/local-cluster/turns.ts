@@ -11,16 +11,6 @@ import type { ProgramContext } from '../terminal/context.ts';
 type Waiting = Pick<ProgramContext, 'signal' | 'waits'>;
 
 const pollMs = 100;
-/**
- * How long `down` waits for a concurrent `up` to finish starting. The wait is limited because `down` is also how a user
- * ends a start that is stuck.
- */
-const downTimeoutMs = 30_000;
-/**
- * The commands that do not wait for a concurrent `up`. `up` takes the cluster's lock itself, and `status` and `list`
- * show the cluster's current state.
- */
-const withoutWait = ['up', 'status', 'list'];
 
 /**
  * Polls until `describe` returns undefined, and meanwhile shows its result as the reason for waiting. Returns true if
@@ -67,23 +57,11 @@ function describeStarter(base: string, cluster: string | undefined): string | un
   return starter && describeHolder(starter);
 }
 
-/**
- * Adds a hook to every command that uses a local cluster, so that the command waits while a concurrent `up` is starting
- * that cluster.
- */
-export function addWaitsForStart(parent: Command, context: ProgramContext): void {
-  for (const command of parent.commands) {
-    if (command.commands.length > 0) addWaitsForStart(command, context);
-    else if (parent.parent || !withoutWait.includes(command.name()))
-      command.hook('preAction', () => waitForStart(command, context));
-  }
-}
-
-async function waitForStart(command: Command, context: ProgramContext): Promise<void> {
+/** Waits for at most `maxMs` while a concurrent `up` is starting a cluster that the command may act on. */
+export async function waitForStart(command: Command, maxMs: number, context: ProgramContext): Promise<void> {
   const { base, cluster } = findAddressedClusters(command, context.env);
   if (base === undefined) return;
-  const isDown = command.name() === 'down' && !command.parent?.parent;
-  const deadlineMs = isDown ? systemClock.monotonicMs() + downTimeoutMs : Infinity;
+  const deadlineMs = systemClock.monotonicMs() + maxMs;
   await waitWhile(() => (systemClock.monotonicMs() < deadlineMs ? describeStarter(base, cluster) : undefined), context);
 }
 

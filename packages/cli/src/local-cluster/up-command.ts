@@ -14,7 +14,8 @@ import {
 } from '@flotilla/local-cluster';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { ProgramContext } from '../terminal/context.ts';
-import { detachedVariable, tellParent, upDetached } from './detached.ts';
+import { detachedVariable, tellParent } from '../terminal/parent.ts';
+import { upDetached } from './detached.ts';
 import { type StartFlags, type StartRequest, digestConfig, toStartRequest } from './request.ts';
 import { takeServiceFlags, upAsService } from './service.ts';
 import { type SettleFlags, refuseToStartEmpty, settleProject, settledBase } from './settle-project.ts';
@@ -28,9 +29,8 @@ interface UpFlags extends StartFlags, SettleFlags {
   readonly detach?: boolean;
 }
 
-export function addUpCommand(program: Command, context: ProgramContext): void {
-  withState(program.command('up'))
-    .description('start and supervise a local cluster; Ctrl-C stops it')
+export function defineUp(command: Command, context: ProgramContext): void {
+  withState(command)
     .option(
       '--name <name>',
       'name of the cluster (default: the name in the config, or else the cluster last started here, or else `single`)',

@@ -10,9 +10,8 @@ import { type TimeoutFlag, parseTimeout, withPodTimeout } from '../terminal/pod-
 
 const load = () => import('./machine.ts');
 
-export function addMachineCommands(program: Command, context: ProgramContext): void {
-  withSetUp(program.command('init'))
-    .description('create a cluster with this machine as its first server; other machines can then join it')
+export function defineInit(command: Command, context: ProgramContext): void {
+  withSetUp(command)
     .option('--pod-cidr <cidr>', 'range of pod addresses (default: 10.244.0.0/16)')
     .option('--service-cidr <cidr>', 'range of Service addresses (default: 10.96.0.0/12)')
     .option(
@@ -27,25 +26,32 @@ export function addMachineCommands(program: Command, context: ProgramContext): v
     .option('--datastore-certfile <file>', 'client certificate for the datastore')
     .option('--datastore-keyfile <file>', 'private key for --datastore-certfile')
     .action(async (flags: InitFlags) => (await load()).init(flags, context));
-  withSetUp(program.command('join <string>'))
-    .description('add this machine to a cluster, as a server or a worker; `token create` prints the join string')
-    .action(async (text: string, flags: SetUpFlags) => (await load()).join(text, flags, context));
-  withMachineState(program.command('check-config'))
-    .description(
-      'validate /etc/flotilla/config.yaml, which configures OIDC, audit, reserved resources, evictions and timings',
-    )
+}
+
+export function defineJoin(command: Command, context: ProgramContext): void {
+  withSetUp(command.arguments('<string>')).action(async (text: string, flags: SetUpFlags) =>
+    (await load()).join(text, flags, context),
+  );
+}
+
+export function defineCheckConfig(command: Command, context: ProgramContext): void {
+  withMachineState(command)
     .addOption(new Option('--accept').hideHelp())
     .action(async (flags: CheckConfigFlags) => (await import('./check-config.ts')).checkConfig(flags, context));
-  withMachineState(program.command('resume'))
-    .description('run Flotilla in the foreground on a machine that is already set up; the systemd unit runs this')
-    .action(async (flags: StateFlags) => (await load()).resume(flags, context));
-  withPodTimeout(withMachineState(program.command('stop-pods')))
-    .description(
-      "stop this machine's pods gracefully, and keep them stopped until Flotilla starts again; systemd runs this at shutdown",
-    )
-    .action(async (flags: StateFlags & TimeoutFlag) => (await load()).stopPods(flags, context));
-  withMachineState(program.command('leave'))
-    .description("drain this machine, remove it from its cluster, and clean it up; its volumes' files are kept")
+}
+
+export function defineResume(command: Command, context: ProgramContext): void {
+  withMachineState(command).action(async (flags: StateFlags) => (await load()).resume(flags, context));
+}
+
+export function defineStopPods(command: Command, context: ProgramContext): void {
+  withPodTimeout(withMachineState(command)).action(async (flags: StateFlags & TimeoutFlag) =>
+    (await load()).stopPods(flags, context),
+  );
+}
+
+export function defineLeave(command: Command, context: ProgramContext): void {
+  withMachineState(command)
     .option(
       '--force',
       'skip the drain, and clean up the machine even if it is the last server or the cluster is unreachable',

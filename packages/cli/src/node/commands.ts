@@ -9,9 +9,8 @@ import { withChoice } from '../cluster-choice/cluster-flags.ts';
 
 const load = () => import('./node.ts');
 
-export function addNodeCommands(program: Command, context: ProgramContext): void {
+export function defineNode(node: Command, context: ProgramContext): void {
   const gather = (value: string, before: readonly string[] = []) => [...before, ...value.split(',')];
-  const node = program.command('node').description('add, stop, start and remove nodes');
   withChoice(node.command('add [name]'))
     .description('add a node to a running local cluster')
     .option('--label <key=value>', 'label for the new node; may be repeated', gather)

@@ -8,12 +8,6 @@ import { type KubeconfigChoice, chooseKubeconfig } from '../cluster-choice/choos
 import { type KubeFlags, withKube } from '../cluster-choice/cluster-flags.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 
-export function addObjectCommands(program: Command, context: ProgramContext): void {
-  addReadCommands(program, context);
-  addWriteCommands(program, context);
-  addPodAccessCommands(program, context);
-}
-
 async function withConnection(
   choice: KubeconfigChoice,
   use: (connection: KubeConnection) => Promise<void>,
@@ -27,15 +21,13 @@ async function withConnection(
   }
 }
 
-function addReadCommands(program: Command, { screen, env, signal }: ProgramContext): void {
-  const say = (line: string): void => screen.write(`${line}\n`);
+export function defineGet(command: Command, { screen, env }: ProgramContext): void {
   interface GetFlags extends KubeFlags {
     readonly allNamespaces?: boolean;
     readonly selector?: string;
     readonly output?: 'wide' | 'yaml' | 'json' | 'name';
   }
-  withKube(program.command('get <objects...>'))
-    .description('show objects: get pods, get po,svc, get all, get TYPE NAME…, get TYPE/NAME…')
+  withKube(command.arguments('<objects...>'))
     .option('-A, --all-namespaces', 'list objects across all namespaces')
     .option('-l, --selector <labels>', 'label selector, such as app=web')
     .addOption(new Option('-o, --output <format>', 'output format').choices(['wide', 'yaml', 'json', 'name']))
@@ -49,9 +41,11 @@ function addReadCommands(program: Command, { screen, env, signal }: ProgramConte
         await getObjects(connection, args, { namespace, selector: flags.selector, output: flags.output, tell });
       }),
     );
+}
 
-  withKube(program.command('top'))
-    .description("show each container's CPU and memory usage, request and recommendation")
+export function defineTop(command: Command, { screen, env, signal }: ProgramContext): void {
+  const say = (line: string): void => screen.write(`${line}\n`);
+  withKube(command)
     .option('-A, --all-namespaces', 'list pods across all namespaces')
     .action(async (flags: KubeFlags & { allNamespaces?: boolean }) => {
       const { top } = await import('./top.ts');
@@ -59,18 +53,18 @@ function addReadCommands(program: Command, { screen, env, signal }: ProgramConte
     });
 }
 
-function addWriteCommands(program: Command, { screen, env }: ProgramContext): void {
-  const say = (line: string): void => screen.write(`${line}\n`);
-  const loadManifests = async (files: readonly string[] = []) =>
-    files.flatMap((await import('@flotilla/cluster/manifests')).readManifests);
-  const fileHelp = 'manifest file or directory; - for standard input; may be repeated';
-  const gatherFiles = (file: string, before: readonly string[] = []): readonly string[] => {
-    if (/^https?:/.test(file)) throw new InvalidArgumentError('URLs are not supported.');
-    return [...before, file];
-  };
+const loadManifests = async (files: readonly string[] = []) =>
+  files.flatMap((await import('@flotilla/cluster/manifests')).readManifests);
+const fileHelp = 'manifest file or directory; - for standard input; may be repeated';
+const gatherFiles = (file: string, before: readonly string[] = []): readonly string[] => {
+  if (/^https?:/.test(file)) throw new InvalidArgumentError('URLs are not supported.');
+  return [...before, file];
+};
 
-  withKube(program.command('apply'))
-    .description('create or update the objects in a manifest')
+export function defineApply(command: Command, { screen, env }: ProgramContext): void {
+  const say = (line: string): void => screen.write(`${line}\n`);
+
+  withKube(command)
     .requiredOption('-f, --filename <file>', fileHelp, gatherFiles)
     .action(async (flags: KubeFlags & { filename: string[] }) => {
       const manifests = await loadManifests(flags.filename);
@@ -79,9 +73,12 @@ function addWriteCommands(program: Command, { screen, env }: ProgramContext): vo
         applyManifests(connection, manifests, { namespace: flags.namespace, tell: say }),
       );
     });
+}
 
-  withKube(program.command('delete [objects...]'))
-    .description('delete objects: delete -f FILE, delete TYPE NAME…, delete TYPE/NAME…')
+export function defineDelete(command: Command, { screen, env }: ProgramContext): void {
+  const say = (line: string): void => screen.write(`${line}\n`);
+
+  withKube(command.arguments('[objects...]'))
     .option('-f, --filename <file>', fileHelp, gatherFiles)
     .option('-l, --selector <labels>', 'label selector, such as app=web')
     .option('--all', 'delete all objects of the given types in the namespace')
@@ -95,28 +92,25 @@ function addWriteCommands(program: Command, { screen, env }: ProgramContext): vo
     });
 }
 
-function addPodAccessCommands(program: Command, { screen, env, signal }: ProgramContext): void {
+export function defineUrl(command: Command, { screen, env }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
-  withKube(program.command('url [name]'))
-    .description(
-      'print the URL of a Service or an Ingress, given as NAME, service/NAME or ingress/NAME; without a name, list all URLs',
-    )
-    .action((name: string | undefined, flags: KubeFlags) =>
-      withConnection({ ...flags, env }, async (connection) => {
-        const { allUrls, formatServiceUrls } = await import('./url.ts');
-        const scope = { connection, namespace: flags.namespace };
-        say(await (name === undefined ? allUrls(scope) : formatServiceUrls(scope, name)));
-      }),
-    );
+  withKube(command.arguments('[name]')).action((name: string | undefined, flags: KubeFlags) =>
+    withConnection({ ...flags, env }, async (connection) => {
+      const { allUrls, formatServiceUrls } = await import('./url.ts');
+      const scope = { connection, namespace: flags.namespace };
+      say(await (name === undefined ? allUrls(scope) : formatServiceUrls(scope, name)));
+    }),
+  );
+}
 
+export function defineLogs(command: Command, { screen, env, signal }: ProgramContext): void {
   interface LogsFlags extends KubeFlags {
     readonly container?: string;
     readonly follow?: boolean;
     readonly previous?: boolean;
     readonly tail?: string;
   }
-  withKube(program.command('logs <pod>'))
-    .description('print the logs of a pod, or of one pod of TYPE/NAME, such as deploy/web')
+  withKube(command.arguments('<pod>'))
     .option('-c, --container <name>', 'container name')
     .option('-f, --follow', 'stream the logs')
     .option('-p, --previous', "print the logs of the container's previous run")

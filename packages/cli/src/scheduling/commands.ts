@@ -21,11 +21,10 @@ const schedulerConfig = (): Option =>
     "KubeSchedulerConfiguration file, or a built-in one: `packing` or `cell` (default: the local cluster's configuration)",
   ).argParser(resolveSchedulerConfigFile);
 
-export function addSchedulingCommands(program: Command, { screen, env, signal }: ProgramContext): void {
+export function defineWhy(command: Command, { screen, env, signal }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
 
-  withKube(program.command('why <pod>'))
-    .description("explain a pod's scheduling: each node's score, or why the pod does not fit there")
+  withKube(command.arguments('<pod>'))
     .addOption(schedulerConfig())
     .action(async (named: string, flags: KubeFlags & { schedulerConfig?: string }) => {
       // Accept a `pod/` prefix, because `flotilla apply` and kubectl print pod names with it.
@@ -37,11 +36,12 @@ export function addSchedulingCommands(program: Command, { screen, env, signal }:
       const configFile = flags.schedulerConfig ?? findLocalSchedulerConfig(kubeconfig);
       say(await whyPod({ kubeconfig, pod, namespace: flags.namespace, configFile, signal }));
     });
+}
 
-  withKube(program.command('simulate'))
-    .description(
-      'simulate scheduling: show how many nodes the workloads need, whether they survive a node or zone failure, and what a manifest would change',
-    )
+export function defineSimulate(command: Command, { screen, env, signal }: ProgramContext): void {
+  const say = (line: string): void => screen.write(`${line}\n`);
+
+  withKube(command)
     .option('-f, --filename <file>', 'manifest file or directory to apply in the simulation; - for standard input')
     .option('--compact', 'find the smallest number of nodes on which the workloads fit (default without -f)')
     .option('--failures', 'simulate the loss of each node and each zone (default without -f)')

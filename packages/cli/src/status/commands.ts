@@ -12,10 +12,9 @@ interface StatusFlags extends ClusterChoice {
   readonly timeout: number;
 }
 
-export function addStatusCommand(program: Command, context: ProgramContext): void {
+export function defineStatus(command: Command, context: ProgramContext): void {
   const { screen, env } = context;
-  withNameArgument(program.command('status'))
-    .description("check a cluster's health and show each problem with its remedy; exits with 1 if there is a problem")
+  withNameArgument(command)
     .option(
       '--kubeconfig <file>',
       "check the cluster of this kubeconfig file (default: this machine's cluster, or the cluster of $KUBECONFIG)",

@@ -1,7 +1,7 @@
 /** Defines the `flotilla docker-env` command and its flags. */
 import { resolve } from 'node:path';
 import { shellQuote } from '@flotilla/base';
-import { adminKubeconfig } from '@flotilla/cluster';
+import { adminKubeconfig, readPackageVersion } from '@flotilla/cluster';
 import type { Command } from 'commander';
 import { type ClusterChoice, chooseKubeconfig, stateOfKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import { withChoice } from '../cluster-choice/cluster-flags.ts';
@@ -13,9 +13,8 @@ interface DockerEnvFlags extends ClusterChoice {
   readonly stop?: boolean;
 }
 
-export function addDockerEnvCommand(program: Command, { screen, env, signal }: ProgramContext, version: string): void {
-  withChoice(program.command('docker-env'))
-    .description('point `docker stack` and `docker service` at the cluster: eval "$(flotilla docker-env)"')
+export function defineDockerEnv(command: Command, { screen, env, signal }: ProgramContext): void {
+  withChoice(command)
     .option(
       '--kubeconfig <file>',
       "use the permissions of this kubeconfig file (default: $KUBECONFIG, or the running cluster's kubeconfig)",
@@ -30,7 +29,8 @@ export function addDockerEnvCommand(program: Command, { screen, env, signal }: P
       const kubeconfig = chosen === state.kubeconfig ? adminKubeconfig(state) : chosen;
       const engine = { kubeconfig, socket: dockerSocketPath(kubeconfig, env), signal };
       const announce = (): void => screen.write(`export DOCKER_HOST=${shellQuote(`unix://${engine.socket}`)}\n`);
-      if (flags.foreground === true) return serveEngine(engine, { version, onListening: announce });
+      if (flags.foreground === true)
+        return serveEngine(engine, { version: readPackageVersion(), onListening: announce });
       if (flags.stop === true) {
         await stopEngine(engine);
         return screen.write('unset DOCKER_HOST\n');

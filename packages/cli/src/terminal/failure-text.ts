@@ -6,7 +6,7 @@ import { existsSync, mkdtempSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { inspect } from 'node:util';
-import { OperatingError, errorMessageOf, explainSystemError, explainsItself, printableLines, shellWord } from '@flotilla/base';
+import { errorMessageOf, explainSystemError, explainsItself, printableLines, shellWord } from '@flotilla/base';
 
 export function failureText(error: unknown): string {
   if (isApiError(error)) return printableLines(error.message);

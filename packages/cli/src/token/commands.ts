@@ -8,10 +8,9 @@ interface TokenFlags extends ClusterChoice {
   readonly kubeconfig?: string;
 }
 
-export function addTokenCommands(program: Command, { screen, env, signal, waits }: ProgramContext): void {
+export function defineToken(token: Command, { screen, env, signal, waits }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
   const load = () => import('./token.ts');
-  const token = program.command('token').description('manage the tokens with which machines join the cluster');
   const command = (name: string): Command =>
     withState(token.command(name)).option(
       '--kubeconfig <file>',

@@ -11,11 +11,8 @@ const load = () => import('./volume.ts');
 const targetNodeHelp =
   "node to put the data on (default: the claim's node or, if that was removed, a node that suits the claim's pods)";
 
-export function addVolumeCommands(program: Command, context: ProgramContext): void {
+export function defineVolume(group: Command, context: ProgramContext): void {
   const { screen, env, signal, waits } = context;
-  const group = program
-    .command('volume')
-    .description('create, list, export, import, move and restore the data of PersistentVolumeClaims');
   withKube(group.command('list'))
     .alias('ls')
     .description(

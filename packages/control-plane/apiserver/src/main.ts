@@ -3,7 +3,7 @@ import type { StatusReport } from '@flotilla/api';
 import { apiServerOptionTable, apiServerOptions } from './server/flags.ts';
 import { startApiServer } from './server/start.ts';
 import { type Clock, OperatingError, type OptionTable } from '@flotilla/base';
-import { type Daemon, logLevelOption, parseLogLevel, tuneForServer } from '@flotilla/base/daemon';
+import { type Daemon, daemonMain, logLevelOption, parseLogLevel, tuneForServer } from '@flotilla/base/daemon';
 
 const table = {
   ...apiServerOptionTable,
@@ -43,7 +43,7 @@ export function createApiServerDaemon({ checkCluster, dashboardDirectory }: ApiS
       const server: Awaited<ReturnType<typeof startApiServer>> = await startApiServer({
         ...(await apiServerOptions(flags)),
         cacheWarmUpDelayMs,
-        dashboardDirectory,
+        ...(dashboardDirectory !== undefined && { dashboardDirectory }),
         checkCluster:
           stateDirectory === undefined
             ? undefined
@@ -56,3 +56,6 @@ export function createApiServerDaemon({ checkCluster, dashboardDirectory }: ApiS
     tuneProcess: tuneForServer,
   };
 }
+
+/** The program on its own, without a host. */
+export const main = daemonMain('apiserver', createApiServerDaemon());

@@ -6,8 +6,21 @@ import { type ControllersOptions, startControllers } from './start-controllers.t
 import { parseClusterCidrs, controllersOptions } from './options.ts';
 import { localCloud } from './cloud/local.ts';
 import { nodePortsCloud } from './cloud/node-ports.ts';
-import { clientFlags, createReplication, defaultIdentity, grpcEngineFlag, leaseDurationFlag, metricsPorts, monitoringFlags, parseLeaseSeconds, parseMonitoringFlags, readFlag, replicaFlags, startWithClient } from '@flotilla/api-client/daemon';
-import { type Daemon, parseLogLevel, tuneForServer } from '@flotilla/base/daemon';
+import {
+  clientFlags,
+  createReplication,
+  defaultIdentity,
+  grpcEngineFlag,
+  leaseDurationFlag,
+  metricsPorts,
+  monitoringFlags,
+  parseLeaseSeconds,
+  parseMonitoringFlags,
+  readFlag,
+  replicaFlags,
+  startWithClient,
+} from '@flotilla/api-client/daemon';
+import { type Daemon, daemonMain, parseLogLevel, tuneForServer } from '@flotilla/base/daemon';
 
 const table = {
   ...controllersOptions,
@@ -91,7 +104,10 @@ function cloudOf(flags: OptionValues<typeof table>): ControllersOptions['cloud']
   return range === undefined ? undefined : localCloud(range, flags['reserved-node-ports']);
 }
 
-function localVolumesIn(directory: string | undefined, { trashVolume }: ControllersHost): ControllersOptions['localVolumes'] {
+function localVolumesIn(
+  directory: string | undefined,
+  { trashVolume }: ControllersHost,
+): ControllersOptions['localVolumes'] {
   if (directory === undefined) return undefined;
   if (!trashVolume) throw new OperatingError('INVALID_OPTIONS', '--local-volume-directory needs the flotilla command');
   return { directory: resolve(directory), remove: trashVolume };
@@ -114,3 +130,6 @@ async function readAuthority(
   if (certificate === undefined && key === undefined) return undefined;
   throw new OperatingError('INVALID_OPTIONS', `--${signer}-cert-file and --${signer}-key-file must be set together`);
 }
+
+/** The program on its own, without a host. */
+export const main = daemonMain('controllers', createControllersDaemon());

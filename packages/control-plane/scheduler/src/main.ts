@@ -4,8 +4,20 @@ import { defaultConfiguration, readConfiguration } from './config/configuration.
 import { schedulerOptionTable } from './options.ts';
 import { startScheduler } from './start.ts';
 import { podResourceMetrics, schedulerMetrics } from './metrics.ts';
-import { clientFlags, createReplication, defaultIdentity, grpcEngineFlag, leaseDurationFlag, metricsPorts, monitoringFlags, parseLeaseSeconds, parseMonitoringFlags, replicaFlags, startWithClient } from '@flotilla/api-client/daemon';
-import { type Daemon, parseLogLevel, tuneForScheduler } from '@flotilla/base/daemon';
+import {
+  clientFlags,
+  createReplication,
+  defaultIdentity,
+  grpcEngineFlag,
+  leaseDurationFlag,
+  metricsPorts,
+  monitoringFlags,
+  parseLeaseSeconds,
+  parseMonitoringFlags,
+  replicaFlags,
+  startWithClient,
+} from '@flotilla/api-client/daemon';
+import { type Daemon, daemonMain, parseLogLevel, tuneForScheduler } from '@flotilla/base/daemon';
 
 const table = {
   ...schedulerOptionTable,
@@ -16,7 +28,7 @@ const table = {
   ...monitoringFlags,
 } as const satisfies OptionTable;
 
-export const scheduler: Daemon<typeof table> = {
+export const daemon: Daemon<typeof table> = {
   flags: table,
   async start(flags, { logger }) {
     const configuration = flags.config === undefined ? undefined : await readConfiguration(flags.config);
@@ -48,3 +60,5 @@ export const scheduler: Daemon<typeof table> = {
   },
   tuneProcess: tuneForScheduler,
 };
+
+export const main = daemonMain('scheduler', daemon);

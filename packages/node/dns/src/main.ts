@@ -3,8 +3,16 @@ import type { OptionTable } from '@flotilla/base';
 import { dnsOptions } from './options.ts';
 import { hostResolver } from './upstream/host-resolver.ts';
 import { startDns } from './start.ts';
-import { clientFlags, impersonationFlag, metricsPorts, monitoringFlags, parseMonitoringFlags, startWithClient, syncedCheck } from '@flotilla/api-client/daemon';
-import { type Daemon, parseLogLevel } from '@flotilla/base/daemon';
+import {
+  clientFlags,
+  impersonationFlag,
+  metricsPorts,
+  monitoringFlags,
+  parseMonitoringFlags,
+  startWithClient,
+  syncedCheck,
+} from '@flotilla/api-client/daemon';
+import { type Daemon, daemonMain, parseLogLevel } from '@flotilla/base/daemon';
 
 const table = {
   ...dnsOptions,
@@ -13,7 +21,7 @@ const table = {
   ...monitoringFlags,
 } as const satisfies OptionTable;
 
-export const dns: Daemon<typeof table> = {
+export const daemon: Daemon<typeof table> = {
   flags: table,
   start(flags, { logger }) {
     const { metrics, serve } = parseMonitoringFlags(flags, metricsPorts.dns);
@@ -40,8 +48,10 @@ export const dns: Daemon<typeof table> = {
         metrics,
         logger: log,
       });
-      const daemon = { stopped: server.stopped, ready: server.synced, close: () => server.close() };
-      return serve(daemon, { client, logger: log, readiness: syncedCheck(server.synced) });
+      const started = { stopped: server.stopped, ready: server.synced, close: () => server.close() };
+      return serve(started, { client, logger: log, readiness: syncedCheck(server.synced) });
     });
   },
 };
+
+export const main = daemonMain('dns', daemon);

@@ -11,7 +11,16 @@ import {
 import { type IngressOptions, startIngress } from './start.ts';
 import { ingressOptions } from './options.ts';
 import { createSocketFactory } from '@flotilla/linux';
-import { type Daemon, type DaemonContext, type StartedDaemon, daemonArguments, parseLogLevel, startSupervisedProcess, tuneForServer } from '@flotilla/base/daemon';
+import {
+  type Daemon,
+  type DaemonContext,
+  type StartedDaemon,
+  daemonArguments,
+  daemonMain,
+  parseLogLevel,
+  startSupervisedProcess,
+  tuneForServer,
+} from '@flotilla/base/daemon';
 import { clientFlags, startWithClient } from '@flotilla/api-client/daemon';
 import { listenForPods } from './daemon/listen-for-pods.ts';
 import { type IngressWorkers, createIngressWorkers } from './daemon/workers.ts';
@@ -56,7 +65,7 @@ const table = {
 
 type Flags = OptionValues<typeof table>;
 
-export const ingress: Daemon<typeof table> = {
+export const daemon: Daemon<typeof table> = {
   flags: table,
   tuneProcess: tuneForServer,
   start(flags, context) {
@@ -71,6 +80,8 @@ export const ingress: Daemon<typeof table> = {
     );
   },
 };
+
+export const main = daemonMain('ingress', daemon);
 
 async function startController(
   flags: Flags,
@@ -115,11 +126,7 @@ function localhostPortsOf(flags: Flags): IngressOptions['localhostPorts'] {
   throw new OperatingError('INVALID_OPTIONS', 'give both --localhost-http-port and --localhost-https-port, or neither');
 }
 
-function createWorkers(
-  flags: Flags,
-  { env, clock }: DaemonContext,
-  logger: IngressOptions['logger'],
-): IngressWorkers {
+function createWorkers(flags: Flags, { env, clock }: DaemonContext, logger: IngressOptions['logger']): IngressWorkers {
   const args = [...process.argv.slice(1, 2), ...daemonArguments('ingress', { ...flags, worker: true })];
   return createIngressWorkers({
     maxWorkers: (flags['max-processes'] ?? Math.min(availableParallelism(), defaultMaxProcesses)) - 1,

@@ -11,6 +11,7 @@
 import { type AddressInfo, type Server, type Socket, createServer } from 'node:net';
 import { type Clock, type Logger, type Timer, limitConnections } from '@flotilla/base';
 import { type ListenAddress, listen } from './listen.ts';
+import type { Acceptor } from '@flotilla/base/daemon';
 
 export interface BalancerOptions {
   /** The address to listen on (port 0 picks a free port), or a server that is already listening. */

@@ -7,8 +7,16 @@ import { type PolicyReport, startNetworkReport, withSuspects } from '@flotilla/n
 import { identifyChild, writeJson } from '@flotilla/linux';
 import { type ProxyOptions, startProxy } from './proxy.ts';
 import { parseProxyMode, proxyOptions } from './options.ts';
-import { type Daemon, parseLogLevel } from '@flotilla/base/daemon';
-import { clientFlags, impersonationFlag, metricsPorts, monitoringFlags, parseMonitoringFlags, startWithClient, syncedCheck } from '@flotilla/api-client/daemon';
+import { type Daemon, daemonMain, parseLogLevel } from '@flotilla/base/daemon';
+import {
+  clientFlags,
+  impersonationFlag,
+  metricsPorts,
+  monitoringFlags,
+  parseMonitoringFlags,
+  startWithClient,
+  syncedCheck,
+} from '@flotilla/api-client/daemon';
 
 const table = {
   ...proxyOptions,
@@ -17,7 +25,7 @@ const table = {
   ...monitoringFlags,
 } as const satisfies OptionTable;
 
-export const proxy: Daemon<typeof table> = {
+export const daemon: Daemon<typeof table> = {
   flags: table,
   start(flags, { logger, clock }) {
     const log = logger(parseLogLevel(flags['log-level']));
@@ -65,8 +73,8 @@ export const proxy: Daemon<typeof table> = {
           logger: log,
         }).catch((error: unknown) => endAfter(error, [() => report?.close()]));
         const close = (): Promise<void> => endAll([() => running.close(), () => report?.close()]);
-        const daemon = { stopped: running.stopped, ready: running.synced, close };
-        return serve(daemon, { client, logger: log, readiness: syncedCheck(running.synced) });
+        const started = { stopped: running.stopped, ready: running.synced, close };
+        return serve(started, { client, logger: log, readiness: syncedCheck(running.synced) });
       });
     return startWithClient({ ...clientOptions, impersonatedUser: flags.as }, (client) =>
       flags.as === undefined
@@ -75,6 +83,8 @@ export const proxy: Daemon<typeof table> = {
     );
   },
 };
+
+export const main = daemonMain('proxy', daemon);
 
 type Unenforced = Parameters<NonNullable<ProxyOptions['onPoliciesLoaded']>>[0];
 

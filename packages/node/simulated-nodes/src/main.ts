@@ -3,11 +3,11 @@ import { OperatingError, type OptionTable } from '@flotilla/base';
 import { simulatedNodesOptions } from './options.ts';
 import { startSimulatedNodes } from './start.ts';
 import { clientFlags, startWithClient } from '@flotilla/api-client/daemon';
-import { type Daemon, parseLogLevel } from '@flotilla/base/daemon';
+import { type Daemon, daemonMain, parseLogLevel } from '@flotilla/base/daemon';
 
 const table = { ...simulatedNodesOptions, ...clientFlags } as const satisfies OptionTable;
 
-export const simulatedNodes: Daemon<typeof table> = {
+export const daemon: Daemon<typeof table> = {
   flags: table,
   async start(flags, { logger }) {
     const { simulate: count, zones } = flags;
@@ -35,3 +35,5 @@ export const simulatedNodes: Daemon<typeof table> = {
     );
   },
 };
+
+export const main = daemonMain('nodes', daemon);

@@ -1,8 +1,9 @@
 /**
  * The entry point of the worker thread in which a test cluster runs. A separate thread keeps the cluster responsive
- * when a test blocks its event loop or uses fake timers. The cluster's script is loaded through V8's code cache.
+ * when a test blocks its event loop or uses fake timers.
  */
 import { fileURLToPath } from 'node:url';
-import { runScript } from '@flotilla/base/program';
+import { runBundled } from '@flotilla/base/program';
 
-runScript(fileURLToPath(new URL('./cluster-script.cjs', import.meta.url)));
+const program = 'test-cluster';
+runBundled(fileURLToPath(new URL('./programs.chunks', import.meta.url)), { program, use: program });

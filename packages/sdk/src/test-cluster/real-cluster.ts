@@ -119,7 +119,7 @@ async function run(wanted: RealClusterOptions, signal: AbortSignal): Promise<voi
  * @param options `RealClusterOptions` as JSON
  * @returns the exit code
  */
-export async function runRealCluster(options: string): Promise<number> {
+export async function main([options = '']: readonly string[]): Promise<number> {
   const stopping = new AbortController();
   for (const event of ['disconnect', 'SIGINT', 'SIGTERM']) process.on(event, () => stopping.abort());
   process.on('message', (request: ProcessRequest) => request === 'close' && stopping.abort());

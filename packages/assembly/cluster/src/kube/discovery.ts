@@ -3,7 +3,7 @@
  * `pods`, `pod` or `deployments.apps`.
  */
 import { restPath } from '@flotilla/api-client/rest';
-import { type JsonObject, OperatingError, recordsInList, stringOrEmpty } from '@flotilla/base';
+import { type JsonObject, OperatingError, isRecord, recordsInList, stringOrEmpty } from '@flotilla/base';
 import { type KubeConnection, bodyOrThrow } from './connection.ts';
 
 export interface ApiResource {
@@ -22,19 +22,47 @@ export interface ApiResource {
  * skipped, as in kubectl.
  */
 export async function discoverResources(connection: KubeConnection): Promise<readonly ApiResource[]> {
-  const get = (path: string) => connection.send({ method: 'GET', path });
-  const { groups } = bodyOrThrow(await get('/apis')) as JsonObject;
+  // The requests are sent in turn, because a second connection would cost more than it saves.
+  const core = await discoverBelow(connection, '/api');
+  return [...core, ...(await discoverBelow(connection, '/apis'))];
+}
+
+/** Asks for all groups in one response. Kubernetes before 1.30 ignores this, and only lists the groups. */
+const aggregated = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList,application/json';
+
+async function discoverBelow(connection: KubeConnection, path: '/api' | '/apis'): Promise<readonly ApiResource[]> {
+  const { items, groups } = bodyOrThrow(
+    await connection.send({ method: 'GET', path, accept: aggregated }),
+  ) as JsonObject;
+  if (items !== undefined) return recordsInList(items).flatMap(resourcesOfGroup);
   const groupVersions = recordsInList(groups)
     .flatMap(({ preferredVersion, versions }) => recordsInList([preferredVersion, ...recordsInList(versions)]))
     .map(({ groupVersion }) => stringOrEmpty(groupVersion));
-  const lists = await Promise.all([
-    get('/api/v1').then((answer) => resourcesOf('v1', bodyOrThrow(answer) as JsonObject)),
-    ...[...new Set(groupVersions)].map(async (groupVersion) => {
-      const answer = await get(`/apis/${groupVersion}`);
-      return [404, 503].includes(answer.status) ? [] : resourcesOf(groupVersion, bodyOrThrow(answer) as JsonObject);
+  const lists = [...new Set(path === '/api' ? ['v1'] : groupVersions)].map(async (groupVersion) => {
+    const answer = await connection.send({ method: 'GET', path: `${path}/${groupVersion}` });
+    const isUnavailable = path === '/apis' && [404, 503].includes(answer.status);
+    return isUnavailable ? [] : resourcesOf(groupVersion, bodyOrThrow(answer) as JsonObject);
+  });
+  return (await Promise.all(lists)).flat();
+}
+
+function resourcesOfGroup({ metadata, versions }: JsonObject): readonly ApiResource[] {
+  const group = stringOrEmpty(isRecord(metadata) && metadata['name']);
+  return recordsInList(versions).flatMap(({ version, resources }) =>
+    resourcesOf(`${group}/${stringOrEmpty(version)}`, {
+      resources: recordsInList(resources).flatMap(({ resource, responseKind, scope, singularResource, ...rest }) =>
+        isRecord(responseKind) && responseKind['kind']
+          ? {
+              ...rest,
+              name: resource,
+              kind: responseKind['kind'],
+              namespaced: scope === 'Namespaced',
+              singularName: singularResource,
+            }
+          : [],
+      ),
     }),
-  ]);
-  return lists.flat();
+  );
 }
 
 function resourcesOf(groupVersion: string, list: JsonObject): readonly ApiResource[] {

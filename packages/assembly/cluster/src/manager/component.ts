@@ -5,21 +5,16 @@
 import type { Server } from 'node:net';
 import type { AddonSwitch } from '@flotilla/api';
 import type { ApiClient, ApiClientOptions } from '@flotilla/api-client';
-import {
-  type Clock,
-  type DialTarget,
-  type LogLevel,
-  type Logger,
-  type NetworkAccess,
-  OperatingError,
-  type OptionTable,
-  type OptionValues,
-  type Running,
-  logLevels,
-  parseOptions,
-} from '@flotilla/base';
+import { type DialTarget, type NetworkAccess, type OptionValues } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/store-client';
-import { type Acceptor, type Daemon, type DaemonContext, type DaemonInput, type StartedDaemon, startDaemon } from '@flotilla/base/daemon';
+import {
+  type Acceptor,
+  type Daemon,
+  type DaemonContext,
+  type DaemonInput,
+  type StartedDaemon,
+  startDaemon,
+} from '@flotilla/base/daemon';
 import type { IngressRoutes, NetworkNode } from '@flotilla/runtime';
 
 /** A component that always runs in the supervisor's process. */
@@ -154,4 +149,3 @@ export async function startComponent(
   if (!('flags' in component)) return await component.start(input.options as never, context);
   return await startDaemon(component, input, context);
 }
-

@@ -5,7 +5,6 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import type { Socket } from 'node:net';
-import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { type Clock, type WaitMonitor, sleep } from '@flotilla/base';
 import type { RunningPod } from '@flotilla/kubelet';

@@ -3,8 +3,7 @@
  * taking entries from `standard-components.ts`, extending those that need more options or dependencies, and adding its
  * own entries.
  *
- * A component's code is loaded only in the process that runs it. `packages/cli/scripts/bundle.js` parses the import
- * path in each `load`.
+ * A component's code is loaded only in the process that runs it.
  */
 import type { AddonSwitch } from '@flotilla/api';
 import type { AnyComponent, OptionsOf } from '../manager/component.ts';
@@ -13,15 +12,12 @@ import type { ClusterSpec } from '../spec.ts';
 import type { ComponentPlan, Identity, PlanInput, Planned } from './planning.ts';
 
 /**
- * Describes one kind of component. The component's credentials, its start and stop order, and (for a daemon) its
- * command are derived from this entry.
+ * Describes one kind of component. Its credentials and its start and stop order are derived from this entry.
  */
 export interface CatalogEntry<Spec extends ClusterSpec = ClusterSpec, Options = object> {
   readonly kind: string;
-  /**
-   * The command's one-line description in `flotilla help --all`. Having a summary is what marks a component as a daemon.
-   */
-  readonly summary?: string;
+  /** Whether `flotilla KIND` runs the component, so that it can have a process of its own. */
+  readonly isDaemon?: true;
   /**
    * The process group in which the component runs, as a key of `Catalog.groups`. Default: a daemon runs as a separate
    * process, and any other component runs in the supervisor's process.

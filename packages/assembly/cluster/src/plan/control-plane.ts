@@ -2,10 +2,10 @@
  * Plans the control plane components of a server: the store member, the API server, the scheduler and the controller
  * manager.
  */
-import type { apiServer } from '@flotilla/apiserver/main';
-import type { store } from '@flotilla/store-server/daemon';
-import type { controllers } from '../programs/controllers.ts';
-import type { scheduler } from '@flotilla/scheduler/main';
+import type { daemon as apiServer } from '../programs/apiserver.ts';
+import type { daemon as store } from '@flotilla/store-server/main';
+import type { daemon as controllers } from '../programs/controllers.ts';
+import type { daemon as scheduler } from '@flotilla/scheduler/main';
 import type { ReplicaSettings } from '@flotilla/api-client/daemon';
 import type { OptionsOf } from '../manager/component.ts';
 import type { CertificateSpec } from '../pki/cluster-certificates.ts';

@@ -1,10 +1,10 @@
 /** Plans the components of a worker (the kubelet and the proxy), and the simulated nodes that can replace workers. */
 import { join } from 'node:path';
-import type { dns } from '@flotilla/dns/main';
-import type { ingress } from '@flotilla/ingress/main';
-import type { kubelet } from '../programs/kubelet.ts';
-import type { simulatedNodes } from '@flotilla/simulated-nodes/main';
-import type { proxy } from '@flotilla/proxy/main';
+import type { daemon as dns } from '@flotilla/dns/main';
+import type { daemon as ingress } from '@flotilla/ingress/main';
+import type { daemon as kubelet } from '../programs/kubelet.ts';
+import type { daemon as simulatedNodes } from '@flotilla/simulated-nodes/main';
+import type { daemon as proxy } from '@flotilla/proxy/main';
 import type { OptionsOf } from '../manager/component.ts';
 import type { ClusterSpec } from '../spec.ts';
 import {

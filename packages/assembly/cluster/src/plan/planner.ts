@@ -31,11 +31,10 @@ export function planComponents<Spec extends ClusterSpec>(
   const certificates = entries.flatMap((one) => one.certificates?.(spec) ?? []);
   const machines = spec.machines.filter(({ name, absence }) => !absence && (names?.includes(name) ?? true));
   const { processes, logFiles } = spec.supervision;
-  const plans = entries.flatMap(({ kind, summary, group, restartsOnRenewal, runsOnDemand, addon, plan }) =>
+  const plans = entries.flatMap(({ kind, isDaemon = false, group, restartsOnRenewal, runsOnDemand, addon, plan }) =>
     machines
       .flatMap((machine) => plan?.({ spec, state, outputs, machine, identities, certificates }) ?? [])
       .map(({ name = kind, ...planned }): ComponentPlan => {
-        const isDaemon = summary !== undefined;
         const sharesProcess = processes === 'one' || (processes === 'grouped' && group !== undefined);
         const hasProcess = isDaemon && (!sharesProcess || planned.enter !== undefined || runsOnDemand === true);
         return {

@@ -1,7 +1,4 @@
-/**
- * Defines the catalog entries that more than one type of cluster uses. A daemon's module must be named after its kind,
- * because `packages/cli/scripts/bundle.js` looks it up by that name.
- */
+/** Defines the catalog entries that more than one type of cluster uses. */
 import type { AdminOptions } from '../components/admin.ts';
 import type { LogRotationOptions } from '../components/log-rotation.ts';
 import { defineCatalogEntry } from './catalog.ts';
@@ -42,9 +39,8 @@ export const standardComponents = {
   }),
   store: defineCatalogEntry({
     kind: 'store',
-    load: async () => (await import('../../../../state-store/store-server/dist/daemon/daemon.js')).store,
-    summary:
-      "run one member of the replicated store; takes etcd's flags (also: store restore, store recover, store convert, store snapshot status)",
+    load: async () => (await import('@flotilla/store-server/main')).daemon,
+    isDaemon: true,
     plan: controlPlane.planMember,
   }),
   memoryStore: defineCatalogEntry({
@@ -54,24 +50,24 @@ export const standardComponents = {
   }),
   apiServer: defineCatalogEntry({
     kind: 'apiserver',
-    load: async () => (await import('@flotilla/apiserver/main')).apiServer,
-    summary: 'run one API server',
+    load: async () => (await import('../programs/apiserver.ts')).daemon,
+    isDaemon: true,
     restartsOnRenewal: true,
     certificates: controlPlane.apiServerCertificates,
     plan: controlPlane.planApiServer,
   }),
   scheduler: defineCatalogEntry({
     kind: 'scheduler',
-    load: async () => (await import('@flotilla/scheduler/main')).scheduler,
-    summary: 'run one scheduler; several elect a leader',
+    load: async () => (await import('@flotilla/scheduler/main')).daemon,
+    isDaemon: true,
     restartsOnRenewal: true,
     identities: () => [controlPlane.schedulerIdentity],
     plan: controlPlane.planScheduler,
   }),
   controllers: defineCatalogEntry({
     kind: 'controllers',
-    load: async () => (await import('@flotilla/controllers/main')).controllers,
-    summary: 'run one controller manager; several elect a leader',
+    load: async () => (await import('../programs/controllers.ts')).daemon,
+    isDaemon: true,
     restartsOnRenewal: true,
     identities: () => [controlPlane.controllersIdentity],
     plan: controlPlane.planControllers,
@@ -79,35 +75,35 @@ export const standardComponents = {
   /** The cluster DNS server. This entry has no `plan`, because each type of cluster plans its own instances. */
   dns: defineCatalogEntry({
     kind: 'dns',
-    load: async () => (await import('@flotilla/dns/main')).dns,
-    summary: 'run one cluster DNS server',
+    load: async () => (await import('@flotilla/dns/main')).daemon,
+    isDaemon: true,
   }),
   /** The kubelet. Each type of cluster extends this entry with the kubelet's credential and container runtime. */
   kubelet: defineCatalogEntry({
     kind: 'kubelet',
-    load: async () => (await import('../../../../node/kubelet/dist/daemon/daemon.js')).kubelet,
-    summary: 'run the kubelet of one node',
+    load: async () => (await import('../programs/kubelet.ts')).daemon,
+    isDaemon: true,
     plan: node.planKubelet,
   }),
   /** The Service proxy. Each type of cluster extends this entry with the proxy's credential. */
   proxy: defineCatalogEntry({
     kind: 'proxy',
-    load: async () => (await import('@flotilla/proxy/main')).proxy,
-    summary: 'run the Service proxy of one node',
+    load: async () => (await import('@flotilla/proxy/main')).daemon,
+    isDaemon: true,
     plan: node.planProxy,
   }),
   simulatedNodes: defineCatalogEntry({
     kind: 'nodes',
-    load: async () => (await import('@flotilla/simulated-nodes/main')).simulatedNodes,
-    summary: 'simulate many nodes that run nothing, for tests at scale',
+    load: async () => (await import('@flotilla/simulated-nodes/main')).daemon,
+    isDaemon: true,
     identities: node.simulatedNodesIdentities,
     plan: node.planSimulatedNodes,
   }),
   /** The ingress controller. This entry has no `plan`, because each type of cluster plans its own instances. */
   ingress: defineCatalogEntry({
     kind: 'ingress',
-    load: async () => (await import('@flotilla/ingress/main')).ingress,
-    summary: 'run an ingress controller',
+    load: async () => (await import('@flotilla/ingress/main')).daemon,
+    isDaemon: true,
     runsOnDemand: true,
   }),
   certificateRenewal: defineCatalogEntry({

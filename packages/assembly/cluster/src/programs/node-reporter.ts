@@ -5,23 +5,9 @@
 import { join } from 'node:path';
 import { probeAddressIn } from '@flotilla/api';
 import { startProcessorMeter } from '@flotilla/api-client/renewal';
-import {
-  type Clock,
-  type OptionValues,
-  type ResolverSettings,
-  errorMessageOf,
-  timeoutSignal,
-  unlessAborted,
-} from '@flotilla/base';
-import type { NodeRuntime } from '@flotilla/cri';
-import { type KubeletOptions, amountIn, type kubeletOptions } from '@flotilla/kubelet';
-import {
-  type NetworkChoice,
-  findMissingTables,
-  probeNamespace,
-  probeNamespaceScript,
-  probePodNetwork,
-} from '@flotilla/network';
+import { errorMessageOf, timeoutSignal, unlessAborted } from '@flotilla/base';
+import { amountIn } from '@flotilla/kubelet';
+import { findMissingTables, probeNamespace, probeNamespaceScript, probePodNetwork } from '@flotilla/network';
 import { joinClusterNamespaces } from '@flotilla/runtime';
 import {
   type NetworkReport,
@@ -35,7 +21,7 @@ import {
   parseReportRequest,
 } from '@flotilla/status/node';
 import { stateDirectoryAt } from '../state/state-directory.ts';
-import type { NodeReporterOptions, RuntimeChoice } from '@flotilla/kubelet/daemon';
+import type { NodeReporterOptions } from '@flotilla/kubelet/daemon';
 
 export interface NodeReporter {
   readonly report: (query: URLSearchParams) => Promise<NodeReport | PortReport>;

@@ -42,9 +42,9 @@
  *   snapshots/           a server's snapshots of the store
  *   restore.json         the progress of `flotilla restore --repository`
  */
-import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { OperatingError, errorCodeOf, errorMessageOf, writeFileAtomically } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { checkStateFormat, developmentStore, stateFormat, hasFormat0 } from './format.ts';
 import { checkOwnDirectory } from './ownership.ts';
 import { replaceFile } from '@flotilla/base/atomic-file';

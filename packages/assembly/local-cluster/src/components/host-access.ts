@@ -67,7 +67,7 @@ export interface HostProxyOptions {
 export const hostProxy: Component<HostProxyOptions> = {
   async start({ nodes, kubeconfig }, context) {
     const { startProxy } = await import('@flotilla/proxy');
-    const { startWithClient } = await import('../../../../control-plane/api-client/dist/daemon/client.js');
+    const { startWithClient } = await import('@flotilla/api-client/daemon');
     const clusterNetwork = context.shared.clusterNetwork?.access ?? ownNetwork;
     const options = { nodeName: hostname(), hostPortNodes: nodes, clusterNetwork, logger: context.logger() };
     return startWithClient({ kubeconfig, transport: 'grpc', fieldManager: 'flotilla' }, (client) =>

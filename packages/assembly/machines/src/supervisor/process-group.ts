@@ -4,7 +4,7 @@
  */
 import { OperatingError, type OptionTable, markHandled, systemRandomness } from '@flotilla/base';
 import { type ComponentPlan, type LaunchContext, type Shared, createPlanManager, launch } from '@flotilla/cluster';
-import { type Daemon, tuneForKubelet } from '@flotilla/base/daemon';
+import { type Daemon, daemonMain, tuneForKubelet } from '@flotilla/base/daemon';
 import { machineCatalog } from '../plan/catalog.ts';
 
 const table = {
@@ -15,7 +15,7 @@ const table = {
  * Returns the daemon for a process group. The daemon is ready when all daemons in the group are ready. It exits when
  * any component fails, so that the supervisor restarts it.
  */
-export function processGroup(name: string): Daemon<typeof table> {
+export function processGroup(name: 'agent' | 'control-plane'): Daemon<typeof table> {
   return {
     flags: table,
     start(flags, { env, clock, logger, setDemand }) {
@@ -56,3 +56,6 @@ export function processGroup(name: string): Daemon<typeof table> {
     ...(name === 'agent' && { tuneProcess: tuneForKubelet }),
   };
 }
+
+export const agentMain = daemonMain('agent', processGroup('agent'));
+export const controlPlaneMain = daemonMain('control-plane', processGroup('control-plane'));

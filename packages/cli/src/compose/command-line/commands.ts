@@ -29,6 +29,7 @@ import type { ImageFlags } from '../../image/image.ts';
 import type { ProgramContext } from '../../terminal/context.ts';
 import { parseTimeout } from '../../terminal/pod-wait.ts';
 import { writeReport } from '../../terminal/screen.ts';
+import { readPackageVersion } from '@flotilla/cluster';
 
 /** The largest value that `--timeout` accepts. A longer stop timeout is a mistake, and a pod spec could not hold it. */
 const stopTimeoutMaxSeconds = 10_000_000;
@@ -55,11 +56,10 @@ const progressOption = (): Option =>
 /** The release of Docker Compose whose commands and file format Flotilla follows. Scripts compare it with a minimum. */
 const composeVersion = '5.5.1';
 
-export function addComposeCommands(program: Command, context: ProgramContext, flotillaVersion: string): void {
+export function defineCompose(group: Command, context: ProgramContext): void {
+  const flotillaVersion = readPackageVersion();
   const versionLine = `Docker Compose version v${composeVersion} (implemented by Flotilla ${flotillaVersion})`;
-  const group = program
-    .command('compose')
-    .description('build and run the services of a compose.yaml')
+  group
     .option(
       '-f, --file <file>',
       'compose file; may be repeated (default: the nearest compose.yaml)',

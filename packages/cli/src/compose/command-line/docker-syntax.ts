@@ -38,13 +38,8 @@ export function explainRefusals(group: Command): void {
  * Rewrites the spellings that commander lacks: `-t=0` becomes `-t 0`, `--build=true` becomes `--build`, and
  * `--build=false` is dropped. A flag that is on by default must declare `--flag=false` as an option of its own. The
  * values of flags and the command for a container are left alone.
- * @param args the arguments after `flotilla`
  */
-export function withDockerSyntax(program: Command, args: readonly string[]): readonly string[] {
-  return args[0] === 'compose' ? rewriteArguments(program, args) : args;
-}
-
-function rewriteArguments(command: Command, args: readonly string[]): readonly string[] {
+export function rewriteArguments(command: Command, args: readonly string[]): readonly string[] {
   const [word, ...rest] = args;
   if (word === undefined || word === '--') return args;
   if (!word.startsWith('-')) {

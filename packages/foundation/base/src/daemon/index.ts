@@ -1,7 +1,33 @@
 /** What every daemon needs: its options, its life cycle, and its supervision. */
-export { type Daemon, type DaemonContext, type DaemonInput, type Demand, type StartedDaemon, daemonOptions, logLevelOption, parseLogLevel, startDaemon } from './daemon.ts';
-export { type ProcessControl, type ProcessEvent, type ProcessState, type SupervisedProcess, daemonArguments, startSupervisedProcess } from './supervised-process.ts';
+export {
+  type Daemon,
+  type DaemonContext,
+  type DaemonInput,
+  type Demand,
+  type StartedDaemon,
+  daemonOptions,
+  logLevelOption,
+  parseLogLevel,
+  startDaemon,
+} from './daemon.ts';
+export {
+  type ProcessControl,
+  type ProcessEvent,
+  type ProcessState,
+  type SupervisedProcess,
+  daemonArguments,
+  startSupervisedProcess,
+} from './supervised-process.ts';
 export { type Acceptor, acceptFromSupervisor } from './hand-over.ts';
-export { hostEnvironment, sizedEnvironment, tuneForBackup, tuneForKubelet, tuneForScheduler, tuneForServer, tuneForStore, tuneForSupervisor } from './v8-flags.ts';
+export {
+  hostEnvironment,
+  sizedEnvironment,
+  tuneForBackup,
+  tuneForKubelet,
+  tuneForScheduler,
+  tuneForServer,
+  tuneForStore,
+  tuneForSupervisor,
+} from './v8-flags.ts';
 export { selfSignedCertificate } from '../pki/self-signed.ts';
-export { type Daemon, type DaemonCommand, daemonMain, daemons, runDaemon } from './run-daemon.ts';
+export { daemonMain, runDaemon, wantsHelp } from './run-daemon.ts';

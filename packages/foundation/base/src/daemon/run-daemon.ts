@@ -8,11 +8,10 @@ import { describeOptions } from '../config/options.ts';
 import { isRecord } from '../is-record.ts';
 import { sleep, systemClock } from '../time/clock.ts';
 import { runProgram } from '../child-process/index.ts';
-import { saveCodeCache } from '../program/code-cache.ts';
+import { saveCodeCache } from '../program/bundle.ts';
 import { type DaemonInput, type Daemon, type StartedDaemon, startDaemon } from './daemon.ts';
 import { acceptFromSupervisor } from './hand-over.ts';
 import { optionsFlag, tellSupervisor } from './supervised-process.ts';
-import type { Main } from '../program/run-main.ts';
 
 /**
  * How long a daemon may take to close. After that the process exits anyway, because there may be no supervisor to kill
@@ -21,7 +20,7 @@ import type { Main } from '../program/run-main.ts';
 const closeDeadlineMs = 5000;
 
 /** Returns the `main` of a daemon's program. */
-export function daemonMain(name: string, daemon: Daemon): Main {
+export function daemonMain(name: string, daemon: Daemon): (argv: readonly string[]) => Promise<number> {
   return (argv) => {
     if (!wantsHelp(argv)) return runDaemon(name, daemon, argv);
     process.stdout.write(`Usage: flotilla ${name} [flags]\n\n${describeOptions(daemon.flags, daemon.envPrefix)}`);

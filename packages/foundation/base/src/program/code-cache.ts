@@ -8,56 +8,46 @@
  * nobody else can access. V8 does not validate the code, so each file ends with a checksum.
  */
 import { existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
-import { basename, dirname, join } from 'node:path';
-import { cachedDataVersionTag } from 'node:v8';
+import { dirname, join } from 'node:path';
+import { cachedDataVersionTag, deserialize, serialize } from 'node:v8';
 import { Script } from 'node:vm';
-import * as zlib from 'node:zlib';
+import { crc32 } from 'node:zlib';
 import { writeFileAtomically } from '../disk/atomic-file.ts';
 
-/**
- * The single function that a bundled script evaluates to. It receives the usual module variables, and calls `keepCode`
- * once all of its startup code has run.
- */
-type ScriptFunction = (require: NodeJS.Require, filename: string, keepCode: () => void) => void;
-
-/** Matches the first line of a bundled script: a comment with a digest that identifies the script's version. */
-const digestPattern = /^[/][/](\w{32,})\n/;
-
-/**
- * The callback that saves the code cache. It is the third parameter of the bundled script's function, and is undefined
- * when this module runs unbundled.
- */
-declare const keepCode: (() => void) | undefined;
-
-/**
- * Saves the code that V8 has compiled so far for the running script. A program calls this once all of its startup code
- * has run.
- */
-export function saveCodeCache(): void {
-  if (typeof keepCode === 'function') keepCode();
+export interface CodeCache {
+  /** Compiles a chunk of the bundle, from its cached code if there is any. */
+  compile(source: string, filename: string, id: number): Script;
+  /** Writes the cache, if a chunk had to be compiled from its source. */
+  save(): void;
 }
 
-/**
- * Runs a bundled script, using its cached code if available. The script must consist of one function and must not use
- * dynamic imports.
- * @param use names the purpose of this run. Each purpose has a separate cache file, because it calls different
- *   functions.
- */
-export function runScript(path: string, use = basename(path)): void {
-  const source = readFileSync(path, 'latin1');
-  const digest = digestPattern.exec(source.slice(0, 100))?.[1];
-  const directory = privateDirectory();
-  const engine = engineKey();
-  const kept = digest && directory && engine && join(directory, `${use}-${digest}-${engine}`);
-  const cachedData = kept ? readKept(kept) : undefined;
-  const script = new Script(source, { filename: path, ...(cachedData && { cachedData }) });
-  const isKept = cachedData !== undefined && script.cachedDataRejected === false;
-  const run = script.runInThisContext() as ScriptFunction;
-  run(createRequire(path), path, () => {
-    if (kept && !isKept) keep(kept, script.createCachedData());
-  });
+/** @param name identifies the bundle's version and what it is run for */
+export function openCodeCache(name: string): CodeCache {
+  const [directory, engine] = [privateDirectory(), engineKey()];
+  const file = directory && engine && join(directory, `${name}-${engine}`);
+  const kept = (file && readKept(file)) || new Map<number, Buffer>();
+  const scripts = new Map<number, Script>();
+  let [isComplete, isSaved] = [true, false];
+  return {
+    compile(source, filename, id) {
+      const cachedData = kept.get(id);
+      const script = new Script(source, { filename, ...(cachedData && { cachedData }) });
+      isComplete &&= script.cachedDataRejected === false;
+      scripts.set(id, script);
+      return script;
+    },
+    save() {
+      if (file && !isComplete && !isSaved) {
+        for (const [id, script] of scripts) kept.set(id, script.createCachedData());
+        keep(file, serialize(kept));
+      }
+      isSaved = true;
+      // A daemon runs for months, and needs these megabytes no longer.
+      kept.clear();
+      scripts.clear();
+    },
+  };
 }
 
 /**
@@ -100,15 +90,12 @@ function outerUid(uid: number): number {
 
 const sumBytes = 4;
 
-/** Computes a CRC-32 checksum. It exists only in Node 20.15 and later; on older versions no code is cached. */
-const { crc32 } = zlib as { readonly crc32?: (data: Uint8Array) => number };
-
 /** Returns the cached code, or undefined when it is missing or damaged. */
-function readKept(path: string): Buffer | undefined {
+function readKept(path: string): Map<number, Buffer> | undefined {
   try {
     const bytes = readFileSync(path);
     const code = bytes.subarray(0, -sumBytes);
-    return crc32?.(code) === bytes.readUInt32LE(code.length) ? code : undefined;
+    return crc32(code) === bytes.readUInt32LE(code.length) ? (deserialize(code) as Map<number, Buffer>) : undefined;
   } catch {
     return undefined;
   }
@@ -116,7 +103,6 @@ function readKept(path: string): Buffer | undefined {
 
 /** Writes the code and its checksum to a cache file atomically. A failure is harmless and is ignored. */
 function keep(path: string, code: Buffer): void {
-  if (!crc32) return;
   const sum = Buffer.alloc(sumBytes);
   sum.writeUInt32LE(crc32(code));
   try {

@@ -1,3 +1,3 @@
 /** What the first file of a program needs. */
-export { runScript, saveCodeCache } from './code-cache.ts';
-export { preventExitDeadlock } from './exit-deadlock.ts';
+export { runBundled, saveCodeCache } from './bundle.ts';
+export { type Main, runMain } from './run-main.ts';

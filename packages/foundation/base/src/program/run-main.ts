@@ -1,5 +1,6 @@
 /** Runs a program as the whole process. */
 import { explainsItself } from '../errors.ts';
+import { preventExitDeadlock } from './exit-deadlock.ts';
 
 /** Takes the arguments after the program's name, and returns the exit code. */
 export type Main = (argv: readonly string[]) => Promise<number>;

@@ -3,7 +3,7 @@
  * so a pod that started earlier would not be restricted by its NetworkPolicies. If the proxy can't load them, only the
  * pods that they select wait. Running pods are never stopped.
  */
-import { type LabelSelector, type Pod, compileLabelSelector, matchesLabels } from '@flotilla/api';
+import { type Pod, compileLabelSelector, matchesLabels } from '@flotilla/api';
 import { type Clock, OperatingError, isRecord, sleep } from '@flotilla/base';
 import { type ProcessIdentity, isRunning, readJson } from '@flotilla/linux';
 import type { PolicyReport } from '@flotilla/network';

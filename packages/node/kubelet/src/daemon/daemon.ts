@@ -35,7 +35,13 @@ import { shutdownPeriods } from '../shutdown/node-shutdown.ts';
 import { daemonOomScore, setOwnOomScore } from '@flotilla/linux';
 import { type NetworkChoice, chooseNetwork, startNetworkReport, writeCniConfig } from '@flotilla/network';
 import { readRegistrySettings } from '@flotilla/oci';
-import { type Daemon, type StartedDaemon, parseLogLevel, selfSignedCertificate, tuneForKubelet } from '@flotilla/base/daemon';
+import {
+  type Daemon,
+  type StartedDaemon,
+  parseLogLevel,
+  selfSignedCertificate,
+  tuneForKubelet,
+} from '@flotilla/base/daemon';
 import { clientFlags, startOwning } from '@flotilla/api-client/daemon';
 import { readImageServers } from './image-servers.ts';
 import { type NodeClient, openNodeClient } from './client.ts';
@@ -65,7 +71,7 @@ export interface NodeReporterOptions {
 
 /** Answers the kubelet's `/flotilla/report`. */
 export interface NodeReporter {
-  readonly report: (query: URLSearchParams) => Promise<unknown>;
+  readonly report: (query: URLSearchParams) => Promise<object>;
   readonly close: () => void;
 }
 

@@ -1,3 +1,2 @@
-/** The daemon of a store member, for the programs that run it in their own process. */
-export { type store } from './daemon.ts';
+/** What other programs need to know about the process of a store member. */
 export { partitionRequest } from './partition.ts';
