@@ -16,6 +16,7 @@ import { withChoice } from '../cluster-choice/cluster-flags.ts';
 import type { ImageFlags } from '../image/image.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 import { writeReport } from '../terminal/screen.ts';
+import { withoutProgress } from './session/load.ts';
 
 export type ClusterFlags = ClusterChoice & { readonly kubeconfig?: string };
 
@@ -91,12 +92,6 @@ export const hiddenOption = (flags: string): Option => new Option(flags).hideHel
 /** Returns the flag that overrides `COMPOSE_REMOVE_ORPHANS`. */
 export const keepOrphansOption = (): Option => hiddenOption('--remove-orphans=false').implies({ removeOrphans: false });
 
-/** Wraps `report` so that it drops progress lines, which are the indented ones, and keeps warnings. */
-export const withoutProgress =
-  (report: Invocation['report']): Invocation['report'] =>
-  (line) =>
-    void (line.startsWith(' ') || report(line));
-
 export function createComposeActions(
   group: Command,
   { screen, env, signal, waits, forwardSignals }: ProgramContext,
@@ -113,6 +108,7 @@ export function createComposeActions(
     signal,
     print: (line) => screen.writeRaw(`${line}\n`),
     report: chooseReport(),
+    confirm: async (question) => (await import('../terminal/ask.ts')).askYesOrNo(question),
   });
   const clusterRequest = (flags: ClusterFlags): ClusterRequest => ({
     command: group.args[0] ?? '',
@@ -127,7 +123,7 @@ export function createComposeActions(
   const sessionRunner =
     ({ worksByName }: { readonly worksByName: boolean }): InSession =>
     async (services, flags, run) => {
-      const { withSession } = await import('./session/session.ts');
+      const { withSession } = await import('./session/open-session.ts');
       const cluster = { clusterRequest: clusterRequest(flags), waits, worksByName };
       const code = await withSession(
         { ...invocation(services), ...cluster, ...(forwardSignals && { forwardSignals }) },

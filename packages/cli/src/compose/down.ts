@@ -17,18 +17,17 @@ import {
   selectServices,
   withoutUnusedResources,
 } from '@flotilla/compose/project';
-import { askYesOrNo } from '../terminal/ask.ts';
 import { isDryRun } from './session/dry-run.ts';
 import { withoutObjects } from './session/read-only-cluster.ts';
 import { meansTrue } from './booleans.ts';
-import { removeServiceImages } from './images/images.ts';
+import { removeServiceImages } from './images/remove-images.ts';
 import type { RegistryImages } from './images/registry.ts';
 import { withPortsReleased } from './session/local-machine.ts';
 import { runPreStop } from './hooks.ts';
 import { awaitsRemoval, chosenServices, findOrphanServices, isStopped, oneOffsIn } from './session/selection.ts';
 import { type Session, reportService } from './session/session.ts';
 import { type StopFlags, stop } from './stop.ts';
-import { removeAndReport, reportDanglingVolumes } from './volumes.ts';
+import { removeAndReport, reportDanglingVolumes } from './remove-volumes.ts';
 
 export interface DownFlags extends StopFlags {
   readonly volumes?: boolean;
@@ -173,7 +172,7 @@ export async function removeContainers(session: Session, flags: RmFlags): Promis
   const plan = blankControlCharacters(`Going to remove ${describe(listed)}, with the files ${lost}`);
   if (isDryRun(session)) session.print(`${plan} (dry run)`);
   else if (flags.force) session.print(plan);
-  else if (!(await askYesOrNo(plan))) return session.report('Nothing was removed; --force does not ask');
+  else if (!(await session.confirm(plan))) return session.report('Nothing was removed; --force does not ask');
 
   const followed = await followState(session, session.group);
   const state = followed.current();

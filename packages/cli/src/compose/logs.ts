@@ -2,7 +2,7 @@
  * Implements `flotilla compose logs` and the log output of `compose up`. The logs of many containers are merged, and
  * each line is prefixed with its replica's name.
  */
-import { type Pod, isFinished, replicaLogParameter } from '@flotilla/api';
+import { type Pod, isFinished, replicaLogParameter, timestamp } from '@flotilla/api';
 import { restQuery } from '@flotilla/api-client/rest';
 import {
   OperatingError,
@@ -23,7 +23,6 @@ import {
   withLogReader,
 } from '@flotilla/compose/project';
 import { connectionTo } from '@flotilla/cluster/kube';
-import { timeText } from '../terminal/units.ts';
 import { isDryRun } from './session/dry-run.ts';
 import type { Session } from './session/session.ts';
 
@@ -189,7 +188,7 @@ function logPrinter(session: Session, flags: Selection): (source: Source, tail: 
   const query = {
     follow: flags.follow ? 'true' : undefined,
     timestamps: flags.timestamps || untilMs !== undefined ? 'true' : undefined,
-    sinceTime: flags.since === undefined ? undefined : timeText(parseTimeFlag('--since', flags.since)),
+    sinceTime: flags.since === undefined ? undefined : timestamp(parseTimeFlag('--since', flags.since)),
   };
   const width = Math.max(...flags.services.map((name) => name.length)) + '-1'.length;
   const { ansi = session.env['COMPOSE_ANSI'] } = session.projectFlags;

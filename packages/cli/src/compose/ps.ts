@@ -4,7 +4,7 @@
  */
 import { type Pod, findCondition, imageHealthcheckCondition, isPaused } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
-import type { PublishedPort, StackService } from '@flotilla/compose';
+import type { StackService } from '@flotilla/compose';
 import {
   type ProjectState,
   findRecordedExitCode,
@@ -13,10 +13,10 @@ import {
   readState,
 } from '@flotilla/compose/project';
 import { listRunningReplicas } from './container/exec.ts';
-import { localPortOf } from './session/local-machine.ts';
 import { formatRows } from '../terminal/row-format.ts';
 import { servicesInCluster } from './session/selection.ts';
-import { type Session, reportService } from './session/session.ts';
+import { type Session } from './session/session.ts';
+import { portsIn } from './ports.ts';
 
 export interface PsFlags {
   readonly all?: boolean;
@@ -161,29 +161,4 @@ function conditionOf(pod: Pod, service: StackService): Condition {
     State: 'running',
     Status: service.status?.phase === 'Unhealthy' ? 'Up (unhealthy)' : 'Up (health: starting)',
   };
-}
-
-/**
- * Returns each service's published ports as text, by service name. For a local cluster, the default address is 127.0.0.1.
- */
-async function portsIn(state: ProjectState, { isLocal }: Session): Promise<ReadonlyMap<string, string>> {
-  async function formatPublishedPort({
-    hostIP,
-    published: port = 0,
-    target,
-    protocol = 'TCP',
-  }: PublishedPort): Promise<string> {
-    const host = hostIP ?? (isLocal ? '127.0.0.1' : '*');
-    return `${host.includes(':') ? `[${host}]` : host}:${isLocal ? await localPortOf(port) : port}->${target}/${protocol.toLowerCase()}`;
-  }
-  const texts = new Map<string, string>();
-  for (const [name, { object }] of state) {
-    const ports = await Promise.all((object.status?.ports ?? []).map(formatPublishedPort));
-    if (ports.length > 0) texts.set(name, ports.join(', '));
-  }
-  return texts;
-}
-
-export async function reportPorts(session: Session, state: ProjectState): Promise<void> {
-  for (const [name, ports] of await portsIn(state, session)) reportService(session, name, ports);
 }

@@ -6,7 +6,17 @@
 import { randomBytes } from 'node:crypto';
 import { homedir } from 'node:os';
 import type { Pod } from '@flotilla/api';
-import { OperatingError, blankControlCharacters, errorCodeOf, errorMessageOf, markHandled, shellWord, sleep, systemClock, unlessAborted } from '@flotilla/base';
+import {
+  OperatingError,
+  blankControlCharacters,
+  errorCodeOf,
+  errorMessageOf,
+  markHandled,
+  shellWord,
+  sleep,
+  systemClock,
+  unlessAborted,
+} from '@flotilla/base';
 import type { StackService } from '@flotilla/compose';
 import {
   type FollowedState,
@@ -27,14 +37,14 @@ import {
   withServices,
 } from '@flotilla/compose/project';
 import { type Images, ensureImages } from './images/build.ts';
-import { withoutProgress } from './actions.ts';
+import { withoutProgress } from './session/load.ts';
 import { forwardSignals } from './container/attach.ts';
 import { killedCode } from './container/runs.ts';
 import { settleOrphans } from './down.ts';
 import { runInPod, runDockerCommand, runningPods, wantsTerminal } from './container/exec.ts';
 import { checkLocalPorts, withBindablePorts, withPortsReleased } from './session/local-machine.ts';
 import { fetchServiceImages } from './images/service-images.ts';
-import { reportPorts } from './ps.ts';
+import { reportPorts } from './ports.ts';
 import { awaitsRemoval } from './session/selection.ts';
 import { type Session, awaitServices, enableAddon, reportService } from './session/session.ts';
 import { start } from './up.ts';

@@ -22,7 +22,7 @@ import { checkNotPaused, runningPods } from './container/exec.ts';
 import { isDryRun } from './session/dry-run.ts';
 import { checkLocalPorts, withPortsReleased } from './session/local-machine.ts';
 import { runPreStop, startAfterHooks } from './hooks.ts';
-import { reportPorts } from './ps.ts';
+import { reportPorts } from './ports.ts';
 import { chosenServices, isStopped } from './session/selection.ts';
 import { type Session, awaitServices, reportService } from './session/session.ts';
 import { checkDependenciesExist, startInOrder } from './start-order.ts';

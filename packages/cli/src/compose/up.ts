@@ -28,11 +28,11 @@ import { checkNotPaused, runningPods } from './container/exec.ts';
 import { checkLocalPorts, findLoweredLimits, withBindablePorts } from './session/local-machine.ts';
 import { type LogFormatFlags, followLogs } from './logs.ts';
 import { findServicesBehindHooks, startAfterHooks } from './hooks.ts';
-import { reportPorts } from './ps.ts';
+import { reportPorts } from './ports.ts';
 import { fetchServiceImages } from './images/service-images.ts';
 import { type Session, awaitServices, enableAddon, reportService } from './session/session.ts';
 import { type StopFlags, type WaitFlags, limitWait, stopAndReport } from './stop.ts';
-import { reportDanglingVolumes } from './volumes.ts';
+import { reportDanglingVolumes } from './remove-volumes.ts';
 import { type WatchedFiles, applyChanges, watchFiles } from './watch.ts';
 
 /** The flags of `compose up`. A `--no-x` flag sets the field `x` to false. */

@@ -1,24 +1,16 @@
 /** Implements `flotilla compose volumes`, and the note about dangling volumes that other compose commands print. */
 import { toObjectName } from '@flotilla/compose';
-import {
-  type ProjectVolume,
-  listRemovableVolumes,
-  listVolumes,
-  readState,
-  removeVolumes,
-} from '@flotilla/compose/project';
+import { type ProjectVolume, listVolumes, readState } from '@flotilla/compose/project';
 import { textTable } from '@flotilla/base';
-import { isDryRun } from './session/dry-run.ts';
 import { formatRows } from '../terminal/row-format.ts';
 import type { Session } from './session/session.ts';
+import { isDangling, removeAndReport } from './remove-volumes.ts';
 
 export interface VolumesFlags {
   readonly quiet?: boolean;
   readonly prune?: boolean;
   readonly format: string;
 }
-
-const isDangling = ({ anonymous, isInUse }: ProjectVolume): boolean => anonymous !== undefined && !isInUse;
 
 export async function volumes(session: Session, flags: VolumesFlags): Promise<void> {
   const { services } = session;
@@ -39,17 +31,4 @@ export async function volumes(session: Session, flags: VolumesFlags): Promise<vo
   const records = rows.map(([Name, Mount, Status, CreatedAt]) => ({ Name, Mount, Status, CreatedAt }));
   if (flags.format !== 'table') return formatRows(records, flags.format, []).forEach(session.print);
   session.print(textTable([['CLAIM', 'ANONYMOUS VOLUME OF', 'STATUS', 'CREATED'], ...rows]));
-}
-
-export async function removeAndReport(session: Session, isChosen: (volume: ProjectVolume) => boolean): Promise<void> {
-  const removed = await (isDryRun(session) ? listRemovableVolumes : removeVolumes)(session, isChosen);
-  for (const { claim } of removed) session.report(` Volume ${claim}  Removed`);
-}
-
-export async function reportDanglingVolumes(session: Session): Promise<void> {
-  if (isDryRun(session)) return;
-  const count = (await listVolumes(session)).filter(isDangling).length;
-  if (count === 0) return;
-  const subject = count === 1 ? '1 anonymous volume is' : `${count} anonymous volumes are`;
-  session.report(`${subject} kept that no service will use again: see \`compose volumes\`, and its flag --prune`);
 }

@@ -9,7 +9,7 @@ import { type RequestListener, createServer, request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { namespaces } from '@flotilla/api';
-import { type ApiClient, createApiClient, isAlreadyExists, isForbidden, loadKubeconfig } from '@flotilla/api-client';
+import { type ApiClient, createRestClient, isAlreadyExists, isForbidden, loadKubeconfig } from '@flotilla/api-client';
 import { type RestConnection, openRestConnection, readText } from '@flotilla/api-client/rest';
 import { OperatingError, sleep, systemClock } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
@@ -153,7 +153,7 @@ function connector(kubeconfig: string) {
     const text = readFileSync(kubeconfig, 'utf8');
     if (last?.text === text) return last;
     const access = await loadKubeconfig(kubeconfig);
-    const client = createApiClient({ ...access, transport: 'rest', fieldManager: 'docker' });
+    const client = createRestClient({ ...access, fieldManager: 'docker' });
     return (last = { text, client, connection: openRestConnection({ ...access, userAgent: 'docker' }) });
   };
 }

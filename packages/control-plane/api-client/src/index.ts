@@ -11,14 +11,13 @@ export {
   type InNamespace,
   type ObjectName,
   type PatchOptions,
-  type RenewableClient,
   type ResourceClient,
   type ResourceType,
   type SubresourceClient,
   clientOver,
-  createApiClient,
-  createRenewableClient,
+  createRestClient,
 } from './client/client.ts';
+export { type RenewableClient, createApiClient, createRenewableClient } from './client/open-client.ts';
 export type { Manifest, ManifestValue, QuantityField, QuantityValue } from './client/manifest.ts';
 export type { CallObserver } from './transport/observed-transport.ts';
 export type { LogSink } from './log-sink.ts';
@@ -79,31 +78,31 @@ export {
 export { type MemoryCall, type MemoryServer, type MemoryVerb, createMemoryServer } from './memory/memory-server.ts';
 export { type Discovery, type ServedResource, discoverResources } from './client/served-resources.ts';
 export { type PodBinding, bindPod, evictPod, readScale, writeScale } from './client/subresources.ts';
-export type {
-  BearerToken,
-  CallOptions,
-  CredentialPlugin,
-  Fence,
-  GetOptions,
-  IssuedCredential,
-  ListOptions,
-  ObjectList,
-  Patch,
-  PatchType,
-  ReadHints,
-  ResourceRef,
-  RestOnlyOptions,
-  Selectors,
-  Transport,
-  WatchEvent,
-  WatchOptions,
-  Write,
-  WriteOptions,
+export {
+  type BearerToken,
+  type CallOptions,
+  type CredentialPlugin,
+  type Fence,
+  type GetOptions,
+  type IssuedCredential,
+  type ListOptions,
+  type ObjectList,
+  type Patch,
+  type PatchType,
+  type ReadHints,
+  type ResourceRef,
+  type RestOnlyOptions,
+  type Selectors,
+  type Transport,
+  type WatchEvent,
+  type WatchOptions,
+  type Write,
+  type WriteOptions,
+  authorizationHeader,
+  postOver,
 } from './transport/transport.ts';
 export { type WorkQueue, type WorkQueueOptions, createWorkQueue } from './work-queue/work-queue.ts';
 export { type Reconcile, type Requeue, type WorkersOptions, runWorkers } from './work-queue/workers.ts';
-export { authorizationHeader } from './transport/transport.ts';
-export { postOver } from './transport/transport.ts';
 export {
   type VolumeAnswers,
   type VolumeFrame,

@@ -332,7 +332,16 @@ export type { IncludeObject, ColumnDefinition, TableRow, Table, TableOptions } f
 export { kinds, builtinKinds } from './kinds/index.ts';
 export type * from './stats-summary.ts';
 export type * from './store-members.ts';
-export * from './elections.ts';
+export {
+  type ElectionReport,
+  type ElectionStatus,
+  type ElectionChange,
+  builtinElections,
+  isBuiltinElection,
+  electionProblem,
+  termOfLease,
+  leaseOfTerm,
+} from './elections.ts';
 export {
   type Finding,
   type FindingCode,

@@ -113,15 +113,8 @@ export { isForbiddenTarget, isLoopbackAddress } from './net/special-addresses.ts
 export { emitFromSharedBuffer } from './net/shared-read-buffer.ts';
 export { countSpentBytes, freeSpentBuffers } from './net/spent-buffers.ts';
 export { type Warn, limitedWarnings } from './observability/limited-warnings.ts';
-export {
-  type LogFields,
-  type LogLevel,
-  type Logger,
-  type LoggerOptions,
-  createLogger,
-  logLevels,
-  silentLogger,
-} from './observability/logging.ts';
+export { type LogFields, type LogLevel, type Logger, logLevels, silentLogger } from './observability/logger.ts';
+export { type LoggerOptions, createLogger } from './observability/logging.ts';
 export { publicKeyHash } from './pki/public-key-hash.ts';
 export { type Randomness, seededRandomness, systemRandomness } from './randomness.ts';
 export { type Clock, type Timer, sleep, systemClock } from './time/clock.ts';

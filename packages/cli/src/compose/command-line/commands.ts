@@ -17,7 +17,7 @@ import type { BuildFlags } from '../images/build.ts';
 import type { ConfigFlags } from '../config.ts';
 import { addContainerCommands, addFileCommands } from './container-commands.ts';
 import type { DownFlags, RmFlags } from '../down.ts';
-import { addDryRunFlag } from '../session/dry-run.ts';
+import { addDryRunFlag } from '../session/dry-run-flag.ts';
 import { explainRefusals } from './docker-syntax.ts';
 import { addInspectionCommands, addReplicaCommands } from './inspection-commands.ts';
 import type { KillFlags } from '../kill.ts';

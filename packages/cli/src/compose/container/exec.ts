@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import type { Readable } from 'node:stream';
 import { type DockerCommand, type Pod, encodeDockerCommand, isPaused } from '@flotilla/api';
-import { type PodExecution, execInPod } from '@flotilla/api-client/pod-exec';
+import type { PodExecution } from '@flotilla/api-client/pod-exec';
 import { OperatingError, errorCodeOf, shellWord } from '@flotilla/base';
 import { type ProjectState, type ServiceState, listReplicasOf, readState } from '@flotilla/compose/project';
 import { oneOffsIn } from '../session/selection.ts';
@@ -145,6 +145,7 @@ interface Execution {
  * on.
  */
 export async function runInPod(session: Session, execution: Execution): Promise<number> {
+  const { execInPod } = await import('@flotilla/api-client/pod-exec');
   const { access, namespace, signal } = session;
   const { pod, command, user, hasFileRights, onStart, stdin, tty = false, onOutput = printOutput } = execution;
   const container = pod.spec.containers[0]?.name ?? '';

@@ -1,38 +1,10 @@
 /**
- * Defines `--dry-run`. A command with a preview decides as usual, and reports its progress instead of acting. If it acts
- * anyway, the guards of `read-only-cluster.ts` and `simulated-images.ts` stop it. Local files have no such guard, so
- * a command is refused until it is listed here.
+ * In a dry run, a command decides as usual, and reports its progress instead of acting. If it acts anyway, the guards of
+ * `read-only-cluster.ts` and `simulated-images.ts` stop it.
  */
-import type { Command } from 'commander';
-import type { Invocation, ProjectFlags } from './load.ts';
-
-const previewedCommands =
-  'build commit create down kill pause pull push restart rm scale start stop unpause up volumes'.split(' ');
-const readOnlyCommands = 'config convert events images logs ls port ps stats top version wait'.split(' ');
-/** The flags with which a read-only command changes something. */
-const writingFlags = new Set(['--output', '--down-project']);
+import type { Invocation } from './load.ts';
 
 export const isDryRun = ({ projectFlags }: Pick<Invocation, 'projectFlags'>): boolean => projectFlags.dryRun === true;
-
-/** Adds the flag before and after each subcommand. Call it once all subcommands are defined. */
-export function addDryRunFlag(group: Command): void {
-  group.option('--dry-run', 'print what the command would do, and change nothing');
-  for (const command of group.commands)
-    command
-      .addOption(command.createOption('--dry-run').hideHelp())
-      .on('option:dry-run', () => group.setOptionValue('dryRun', true));
-  group.hook('preAction', (_, command) => {
-    if (!group.opts<ProjectFlags>().dryRun) return;
-    const flag = command.options.find(
-      (one) => writingFlags.has(one.long ?? '') && command.getOptionValue(one.attributeName()) !== undefined,
-    );
-    if (!flag && [...previewedCommands, ...readOnlyCommands].includes(command.name())) return;
-    const words = flag ? `${command.name()} ${flag.long}` : command.name();
-    command.error(
-      `error: \`compose ${words}\` can change containers or files, and has no preview for --dry-run. Nothing was done.`,
-    );
-  });
-}
 
 /** Wraps `report` so that it marks progress lines, which are the indented ones, as kubectl does. */
 export const withDryRunMark =

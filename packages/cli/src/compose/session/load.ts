@@ -27,6 +27,8 @@ export interface Invocation {
   readonly print: (line: string) => void;
   /** Prints a line of progress, or a warning, to standard error. */
   readonly report: (line: string) => void;
+  /** Asks the user a question, and returns true for yes. */
+  readonly confirm: (question: string) => Promise<boolean>;
 }
 
 export async function loadInvokedProject(
@@ -47,3 +49,9 @@ export async function loadInvokedProject(
     warn: (message) => report(`warning: ${message}`),
   });
 }
+
+/** Wraps `report` so that it drops progress lines, which are the indented ones, and keeps warnings. */
+export const withoutProgress =
+  (report: Invocation['report']): Invocation['report'] =>
+  (line) =>
+    void (line.startsWith(' ') || report(line));

@@ -1,12 +1,6 @@
 /** Connects a compose command to its project's cluster, and starts the shared cluster if the command needs it. */
 import { existsSync, realpathSync } from 'node:fs';
-import {
-  type ApiClient,
-  type ApiClientOptions,
-  createApiClient,
-  createMemoryServer,
-  loadKubeconfig,
-} from '@flotilla/api-client';
+import { type ApiClient, type ApiClientOptions, createRestClient, loadKubeconfig } from '@flotilla/api-client';
 import { OperatingError, shellWord } from '@flotilla/base';
 import { readRunning } from '@flotilla/cluster';
 import { type Project, withoutUnusedResources } from '@flotilla/compose/project';
@@ -80,7 +74,7 @@ export async function withProjectCluster<T>(
     return use({
       choice,
       access: { server: 'http://localhost:0' },
-      api: createMemoryServer().client(),
+      api: (await import('./stand-in.ts')).createStandIn(),
       isStandIn: true,
     });
   }
@@ -89,7 +83,7 @@ export async function withProjectCluster<T>(
   // The record comes first, so that an interrupted command leaves no volume without one.
   if (record && !isDryRun && creatingCommands.has(command))
     for (const warning of recordCluster(record, kubeconfig)) request.report(`warning: ${warning}`);
-  const api = createApiClient({ ...access, transport: 'rest', fieldManager: 'flotilla-compose' });
+  const api = createRestClient({ ...access, fieldManager: 'flotilla-compose' });
   try {
     if (isDryRun) return await use({ choice, access, api: toReadOnlyClient(api) });
     const result = await use({ choice, access, api });

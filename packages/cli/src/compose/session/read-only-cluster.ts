@@ -3,7 +3,7 @@ import type { KubeObject } from '@flotilla/api';
 import { type ApiClient, clientOver } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import type { Site } from '@flotilla/compose/project';
-import type { ProjectCluster } from './project-cluster.ts';
+import type { Session } from './session.ts';
 
 /** The read-only commands that open their own connections to containers. */
 const connectingCommands = new Set(['logs', 'top']);
@@ -36,7 +36,7 @@ export function toReadOnlyClient(
 }
 
 /** Withholds the server's address and credentials, with which hooks, signals and `exec` bypass the API client. */
-export function restrictAccess(access: ProjectCluster['access'], command: string): ProjectCluster['access'] {
+export function restrictAccess(access: Session['access'], command: string): Session['access'] {
   if (connectingCommands.has(command)) return access;
   return {
     get server() {

@@ -5,15 +5,12 @@
  */
 import { type DeleteOptions, type KubeObject, type Model, fillNullLists, livesOn } from '@flotilla/api';
 import { OperatingError, systemClock, systemRandomness } from '@flotilla/base';
-import { aggregatedTransport } from '../transport/aggregated-transport.ts';
 import { withBatchedWrites } from '../transport/batched-writes.ts';
-import { grpcTransport } from '../transport/grpc-transport.ts';
 import { asItIs, asObject, asStatus } from '../transport/json.ts';
 import { type CallObserver, observedTransport } from '../transport/observed-transport.ts';
 import { leaseOfFence, withOptionalFence } from '../transport/lease-fence.ts';
 import { isRenewableFence, withFenceRenewal } from '../transport/renewable-fence.ts';
 import { retryingTransport } from '../transport/retrying-transport.ts';
-import { replaceableTransport } from '../transport/replaceable-transport.ts';
 import { restTransport } from '../transport/rest-transport.ts';
 import type {
   BearerToken,
@@ -176,92 +173,34 @@ export interface ApiClientOptions extends RestOnlyOptions {
   readonly onCall?: CallObserver | undefined;
 }
 
-/**
- * Creates an API client. The client does not connect until its first call.
- * @throws OperatingError `INVALID_SERVER` if the server's URL is malformed, or is an HTTPS URL and `tls` is missing,
- *   or if the transport is `grpc` and the options need REST
- */
-export function createApiClient(options: ApiClientOptions): ApiClient {
-  return retryingClient(transportOf(options), options);
+/** Creates a client that speaks only REST, for a command that should not spend its time on loading gRPC. */
+export function createRestClient(options: Omit<ApiClientOptions, 'transport'>): ApiClient {
+  return retryingClient(checkOptions(options).openRest(), options);
 }
 
-export interface RenewableClient {
-  readonly client: ApiClient;
-  /** Replaces the client certificate and key (both in PEM format) for all later calls. */
-  readonly renew: (credential: { readonly cert: string; readonly key: string }) => void;
-}
-
-/**
- * Creates a client whose certificate can be rotated while the client is in use. Such a client cannot campaign in a
- * fenced leader election (see replaceable-transport.ts).
- */
-export function createRenewableClient(options: ApiClientOptions): RenewableClient {
-  const transport = replaceableTransport(transportOf(options));
-  return {
-    client: retryingClient(transport, options),
-    renew({ cert, key }) {
-      const tls = options.tls && { ...options.tls, cert, key };
-      const protocol = transport.protocol() === 'rest' ? 'rest' : options.transport;
-      transport.replace(transportOf({ ...options, transport: protocol, tls, token: undefined }));
-    },
-  };
-}
-
-function retryingClient(transport: Transport, { fieldManager = 'flotilla', onCall }: ApiClientOptions): ApiClient {
-  const retry = { clock: systemClock, randomness: systemRandomness };
-  const observed = onCall ? observedTransport(transport, onCall, systemClock) : transport;
-  return clientOver(retryingTransport(observed, retry), { fieldManager, fence: undefined });
-}
-
-function transportOf(options: ApiClientOptions): Transport {
-  const { transport, grpcEngine: engine = 'grpc-js', server, tls, token, fieldManager, timeoutMs = 30_000 } = options;
+/** @throws OperatingError `INVALID_SERVER` */
+export function checkOptions(options: Omit<ApiClientOptions, 'transport'>) {
+  const { server, impersonatedUser, fieldManager: userAgent = 'flotilla', timeoutMs = 30_000 } = options;
   const url = URL.canParse(server) ? new URL(server) : undefined;
   if (!url || (url.protocol !== 'https:' && url.protocol !== 'http:')) {
     throw new OperatingError('INVALID_SERVER', `the API server's address must be https://host:port, not "${server}"`);
   }
-  const secure = url.protocol === 'https:';
-  const checkedTls = secure ? tls : undefined;
-  if (secure && !tls)
+  const tls = url.protocol === 'https:' ? options.tls : undefined;
+  if (url.protocol === 'https:' && !tls)
     throw new OperatingError('INVALID_SERVER', `${server} needs a certificate authority to verify it`);
-  const { impersonatedUser } = options;
   const metadata = impersonatedUser === undefined ? undefined : { 'impersonate-user': impersonatedUser };
   const headers = { ...options.headers, ...metadata };
-  const openRest = (): Transport =>
-    restTransport({ ...options, headers, tls: checkedTls, userAgent: fieldManager ?? 'flotilla', timeoutMs });
-  const restOnly = findRestOnlyFeature(url, options);
-  if (restOnly !== undefined && transport === 'grpc')
-    throw new OperatingError('INVALID_SERVER', `gRPC does not support ${restOnly}: use the transport "auto" or "rest"`);
-  switch (restOnly === undefined ? transport : 'rest') {
-    case 'auto':
-    case 'grpc': {
-      const target = url.port === '' ? `${url.hostname}:${secure ? 443 : 80}` : url.host;
-      const { credentialPlugin } = options;
-      const grpc = grpcTransport({
-        target,
-        credentialPlugin,
-        engine,
-        tls: checkedTls && channelTls(checkedTls),
-        token,
-        metadata,
-        timeoutMs,
-      });
-      return aggregatedTransport(grpc, openRest, { fallsBack: transport === 'auto' });
-    }
-    case 'rest':
-      return openRest();
-  }
+  const openRest = (): Transport => restTransport({ ...options, headers, tls, userAgent, timeoutMs });
+  return { url, tls, metadata, timeoutMs, openRest };
 }
 
-function findRestOnlyFeature({ pathname }: URL, options: ApiClientOptions): string | undefined {
-  if (pathname !== '/') return "a path in the server's URL";
-  if (options.skipsTlsVerification) return 'skipping TLS verification';
-  if (options.dial) return 'a proxy';
-  if (Object.keys(options.headers ?? {}).length > 0) return 'additional headers';
-  return options.credentialPlugin?.current().cert === undefined ? undefined : 'certificates from a plugin';
-}
-
-function channelTls({ ca, cert, key, serverName }: ApiClientTls) {
-  return { ca, ...(cert && { cert }), ...(key && { key }), ...(serverName !== undefined && { serverName }) };
+export function retryingClient(
+  transport: Transport,
+  { fieldManager = 'flotilla', onCall }: Omit<ApiClientOptions, 'transport'>,
+): ApiClient {
+  const retry = { clock: systemClock, randomness: systemRandomness };
+  const observed = onCall ? observedTransport(transport, onCall, systemClock) : transport;
+  return clientOver(retryingTransport(observed, retry), { fieldManager, fence: undefined });
 }
 
 interface Writing {

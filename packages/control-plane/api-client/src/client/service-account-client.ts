@@ -8,7 +8,8 @@ import { type Clock, isRecord, systemClock } from '@flotilla/base';
 import { isAlreadyExists, isNotFound, isUnauthorized } from '../transport/errors.ts';
 import { badResponse } from '../transport/json.ts';
 import type { CallOptions, Transport } from '../transport/transport.ts';
-import { type ApiClient, type ApiClientOptions, type ObjectName, clientOver, createApiClient } from './client.ts';
+import { type ApiClient, type ApiClientOptions, type ObjectName, clientOver } from './client.ts';
+import { createApiClient } from './open-client.ts';
 
 export interface ServiceAccountClientOptions extends ApiClientOptions {
   readonly account: ObjectName;

@@ -2,7 +2,8 @@
 import { leases } from '@flotilla/api';
 import { type Logger, errorMessageOf } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
-import { type ApiClient, type ObjectName, createApiClient } from '../client/client.ts';
+import { type ApiClient, type ObjectName } from '../client/client.ts';
+import { createApiClient } from '../client/open-client.ts';
 import { findCredentials } from '../credentials/find-credentials.ts';
 import { clientMetrics } from '../monitoring/client-metrics.ts';
 import { unlessNotFound } from '../transport/errors.ts';

@@ -1,6 +1,7 @@
 /** Defines the flags shared by daemons that are clients of an API server, and opens and closes their API client. */
 import { hostname } from 'node:os';
-import { type ApiClient, type ApiClientOptions, type RenewableClient, createApiClient, createRenewableClient } from '../client/client.ts';
+import { type ApiClient, type ApiClientOptions } from '../client/client.ts';
+import { type RenewableClient, createApiClient, createRenewableClient } from '../client/open-client.ts';
 import { clientMetrics } from '../monitoring/client-metrics.ts';
 import { OperatingError, type OptionTable, type OptionValues, durationMs, endAfter, endAll } from '@flotilla/base';
 import { type KubeconfigOptions, followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';

@@ -4,7 +4,8 @@
  */
 import { readFile } from 'node:fs/promises';
 import { configMaps, gitVersion } from '@flotilla/api';
-import { type ApiClient, createApiClient } from '../client/client.ts';
+import { type ApiClient } from '../client/client.ts';
+import { createApiClient } from '../client/open-client.ts';
 import { createInformer } from '../informer/informer.ts';
 import { nameKey } from '../client/keys.ts';
 import { type SecureServing, startMetricsServer } from '../monitoring/metrics-server.ts';

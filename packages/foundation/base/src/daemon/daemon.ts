@@ -1,6 +1,6 @@
 /** Defines the interface of daemons, and starts one with the options from its plan, its config file and its flags. */
 import { type Clock } from '../time/clock.ts';
-import { type LogLevel, type Logger, logLevels } from '../observability/logging.ts';
+import { type LogLevel, type Logger, logLevels } from '../observability/logger.ts';
 import { OperatingError } from '../errors.ts';
 import { type OptionTable, type OptionValues, parseOptions } from '../config/options.ts';
 import { type Running } from '../async/task-group.ts';
@@ -79,11 +79,7 @@ export interface DaemonInput {
  * rethrown.
  * @throws OperatingError `INVALID_OPTIONS` if the options or flags are invalid
  */
-export async function startDaemon(
-  daemon: Daemon,
-  input: DaemonInput,
-  context: DaemonContext,
-): Promise<StartedDaemon> {
+export async function startDaemon(daemon: Daemon, input: DaemonInput, context: DaemonContext): Promise<StartedDaemon> {
   const given = daemonOptions(daemon, input, context.env);
   if (!daemon.configFlags) return await daemon.start(given, context);
   const configured = await daemon.configFlags(given, context);

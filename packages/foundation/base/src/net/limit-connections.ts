@@ -4,7 +4,7 @@
  */
 import type { Server, Socket } from 'node:net';
 import { limitedWarnings } from '../observability/limited-warnings.ts';
-import { type Logger, silentLogger } from '../observability/logging.ts';
+import { type Logger, silentLogger } from '../observability/logger.ts';
 import { systemClock } from '../time/clock.ts';
 import { type BudgetLease, connectionBudget } from './connection-budget.ts';
 

@@ -3,7 +3,7 @@
  * number of suppressed warnings is logged with the first warning of the next minute.
  */
 import type { Clock } from '../time/clock.ts';
-import type { LogFields, Logger } from './logging.ts';
+import type { LogFields, Logger } from './logger.ts';
 
 const minuteMs = 60_000;
 const perMinute = 60;
