@@ -6,7 +6,7 @@ import { createManualClock, sleep } from '@flotilla/base';
 import { describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import type { AdminClients } from '../dist/manager/component.js';
-import { waitForControllers } from '../dist/objects/wait-for-controllers.js';
+import { waitForControllers } from '../../../control-plane/api-client/dist/wait-for-controllers.js';
 import { followElections, observeCluster, readElections } from '../dist/observe/index.js';
 import { serveHttp } from './support/bench.ts';
 

@@ -1,5 +1,11 @@
 /** Tests how the config of a local cluster is turned into a plan of components and their options. */
-import { type CatalogEntry, type ComponentPlan, loadComponent, planComponents, standardComponents } from '@flotilla/cluster';
+import {
+  type CatalogEntry,
+  type ComponentPlan,
+  loadComponent,
+  planComponents,
+  standardComponents,
+} from '@flotilla/cluster';
 import { daemonOptions } from '@flotilla/base/daemon';
 import t from 'tap';
 import { parseClusterConfig } from '../dist/config/load.js';

@@ -4,7 +4,22 @@
  */
 import { join } from 'node:path';
 import { ipAddressIn } from '@flotilla/base';
-import { type ApiServerSpec, type ClusterSpec, type MachineRecord, type ServerRole, type StateDirectory, type StoreSpec, type Timings, certificateFiles, clusterKeyFiles, encryptionFile, kubeletAuthority, loopback, serviceOffsets, stateDirectoryAt } from '@flotilla/cluster';
+import {
+  type ApiServerSpec,
+  type ClusterSpec,
+  type MachineRecord,
+  type ServerRole,
+  type StateDirectory,
+  type StoreSpec,
+  type Timings,
+  certificateFiles,
+  clusterKeyFiles,
+  encryptionFile,
+  kubeletAuthority,
+  loopback,
+  serviceOffsets,
+  stateDirectoryAt,
+} from '@flotilla/cluster';
 import { metricsPorts } from '@flotilla/api-client/daemon';
 import { type MachineConfig, configuredTimings, defaultMachineConfig } from './config/machine-config.ts';
 

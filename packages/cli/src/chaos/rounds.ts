@@ -3,7 +3,14 @@
  * the cluster is fully healthy again.
  */
 import { type Clock, OperatingError, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
-import { type AdminClients, type KnownProcess, type RunningCluster, childProcess, isPaused, signalProcess } from '@flotilla/cluster';
+import {
+  type AdminClients,
+  type KnownProcess,
+  type RunningCluster,
+  childProcess,
+  isPaused,
+  signalProcess,
+} from '@flotilla/cluster';
 import { partitionRequest } from '@flotilla/store-server/daemon';
 import { type ElectionReader, nodeView, observeCluster } from '@flotilla/cluster/observe';
 import { type Leader, type LeaderRole, findLeader } from '@flotilla/local-cluster/leaders';

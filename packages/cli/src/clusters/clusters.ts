@@ -2,10 +2,27 @@
  * Implements the subcommands of `flotilla clusters`, which join child clusters to a parent cluster and deploy to them.
  */
 import { hostname } from 'node:os';
-import { type ApiClient, type KubeconfigOptions, isForbidden, loadKubeconfig, setAddons } from '@flotilla/api-client';
-import { OperatingError, createLogger, durationMs, errorCodeOf, errorMessageOf, isLoopbackAddress, shellWord, sleep, systemClock, textTable } from '@flotilla/base';
+import {
+  type ApiClient,
+  type KubeconfigOptions,
+  isForbidden,
+  loadKubeconfig,
+  setAddons,
+  waitForControllers,
+} from '@flotilla/api-client';
+import {
+  OperatingError,
+  createLogger,
+  durationMs,
+  errorCodeOf,
+  errorMessageOf,
+  isLoopbackAddress,
+  shellWord,
+  sleep,
+  systemClock,
+  textTable,
+} from '@flotilla/base';
 import { apiServers } from '@flotilla/machines/tokens';
-import { waitForControllers } from '@flotilla/cluster/objects';
 import * as addon from '@flotilla/multicluster';
 import { applyToClusters, deleteFromClusters } from '@flotilla/multicluster/apps';
 import { readManifests } from '@flotilla/cluster/manifests';

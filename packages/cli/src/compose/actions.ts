@@ -1,11 +1,11 @@
 /** Contains the flags and helper functions that the subcommands of `flotilla compose` share. */
 import { type Command, CommanderError, InvalidArgumentError, Option } from 'commander';
-import { withDryRunMark } from './session/dry-run.ts';
-import { simulateImages } from './images/simulated-images.ts';
-import type { Invocation, ProjectFlags } from './session/load.ts';
+import { withDryRunMark } from '@flotilla/compose/commands/session/dry-run';
+import { simulateImages } from '@flotilla/compose/commands/images/simulated-images';
+import { type Invocation, type ProjectFlags, withoutProgress } from '@flotilla/compose/commands/session/load';
 import type { ClusterRequest } from './session/project-cluster.ts';
-import type { RegistryImages } from './images/registry.ts';
-import type { Session } from './session/session.ts';
+import type { RegistryImages } from '@flotilla/compose/commands/images/registry';
+import type { Session } from '@flotilla/compose/commands/session/session';
 import {
   type ClusterChoice,
   chooseNode,
@@ -16,7 +16,6 @@ import { withChoice } from '../cluster-choice/cluster-flags.ts';
 import type { ImageFlags } from '../image/image.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 import { writeReport } from '../terminal/screen.ts';
-import { withoutProgress } from './session/load.ts';
 
 export type ClusterFlags = ClusterChoice & { readonly kubeconfig?: string };
 

@@ -13,7 +13,7 @@ import {
   withoutUnusedResources,
 } from '@flotilla/compose/project';
 import { jsonText, printableLines, textTable } from '@flotilla/base';
-import { type Invocation, loadInvokedProject } from './session/load.ts';
+import { type Invocation, loadInvokedProject } from '@flotilla/compose/commands/session/load';
 import { yamlText } from '../terminal/yaml-text.ts';
 
 const listings = {

@@ -6,7 +6,7 @@ import { OperatingError } from '@flotilla/base';
 import { buildManifests } from '@flotilla/compose';
 import { resolveServiceImage, projectNamespace, selectServices, translate } from '@flotilla/compose/project';
 import { writeOutput } from './config.ts';
-import { type Invocation, loadInvokedProject } from './session/load.ts';
+import { type Invocation, loadInvokedProject } from '@flotilla/compose/commands/session/load';
 import { yamlText } from '../terminal/yaml-text.ts';
 
 export async function convert(invocation: Invocation, flags: { readonly output?: string }): Promise<void> {

@@ -12,11 +12,11 @@ import {
   listReplicasOf,
   readState,
 } from '@flotilla/compose/project';
-import { listRunningReplicas } from './container/exec.ts';
+import { listRunningReplicas } from '@flotilla/compose/commands/container/exec';
 import { formatRows } from '../terminal/row-format.ts';
-import { servicesInCluster } from './session/selection.ts';
-import { type Session } from './session/session.ts';
-import { portsIn } from './ports.ts';
+import { servicesInCluster } from '@flotilla/compose/commands/session/selection';
+import { type Session } from '@flotilla/compose/commands/session/session';
+import { portsIn } from '@flotilla/compose/commands/ports';
 
 export interface PsFlags {
   readonly all?: boolean;

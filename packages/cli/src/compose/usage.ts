@@ -3,10 +3,10 @@ import { keyOf } from '@flotilla/api-client';
 import { OperatingError, sleep, systemClock, textTable } from '@flotilla/base';
 import { readUsage } from '@flotilla/capacity';
 import { listReplicasOf, readState } from '@flotilla/compose/project';
-import { listRunningReplicas, runInPod, runningPods } from './container/exec.ts';
+import { listRunningReplicas, runInPod, runningPods } from '@flotilla/compose/commands/container/exec';
 import { formatRows } from '../terminal/row-format.ts';
-import { servicesInCluster } from './session/selection.ts';
-import type { Session } from './session/session.ts';
+import { servicesInCluster } from '@flotilla/compose/commands/session/selection';
+import type { Session } from '@flotilla/compose/commands/session/session';
 
 /** Prints three lines for each process but itself: its UID, its `stat` file and its arguments. Few images have `ps`. */
 const processesScript = String.raw`

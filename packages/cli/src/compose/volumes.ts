@@ -3,8 +3,8 @@ import { toObjectName } from '@flotilla/compose';
 import { type ProjectVolume, listVolumes, readState } from '@flotilla/compose/project';
 import { textTable } from '@flotilla/base';
 import { formatRows } from '../terminal/row-format.ts';
-import type { Session } from './session/session.ts';
-import { isDangling, removeAndReport } from './remove-volumes.ts';
+import type { Session } from '@flotilla/compose/commands/session/session';
+import { isDangling, removeAndReport } from '@flotilla/compose/commands/remove-volumes';
 
 export interface VolumesFlags {
   readonly quiet?: boolean;

@@ -44,6 +44,7 @@ import { flagsToChoose } from '../cluster-choice/choose-cluster.ts';
 import { detachedVariable } from '../terminal/parent.ts';
 import { type StartRequest, digestConfig } from './request.ts';
 import { serviceSpec } from './service.ts';
+import { openKubeConnection } from '@flotilla/api-client/raw-connection';
 
 export interface UpCommandOptions extends StartRequest, Interrupts {
   readonly stateDir: string;
@@ -143,8 +144,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
             const { followManifestFolder } = await import('@flotilla/cluster/manifest-folder');
             await followManifestFolder({
               folder,
-              connect: async () =>
-                (await import('@flotilla/cluster/kube')).openKubeConnection(cluster.state.privateKubeconfig),
+              connect: () => openKubeConnection(cluster.state.privateKubeconfig),
               showPath: pathWord,
               tell: screen.print,
               onProblem: (problem) => cluster.onProblem('manifests', problem),
@@ -251,10 +251,7 @@ export async function applyTo(
   options: { readonly tell: (line: string) => void; readonly onlyCreates?: boolean },
 ): Promise<void> {
   if (manifests.length === 0) return;
-  const [{ openKubeConnection }, { applyManifests }] = await Promise.all([
-    import('@flotilla/cluster/kube'),
-    import('../objects/apply.ts'),
-  ]);
+  const { applyManifests } = await import('../objects/apply.ts');
   const connection = await openKubeConnection(state.privateKubeconfig);
   await applyManifests(connection, manifests, { namespace: 'default', ...options }).finally(() => connection.close());
 }

@@ -1,14 +1,8 @@
 /** Implements `flotilla apply`, which creates or updates the objects of a manifest. */
 import { isDeepStrictEqual } from 'node:util';
 import { isRecord } from '@flotilla/base';
-import {
-  type ApiResource,
-  type KubeConnection,
-  discoverResources,
-  findKind,
-  resourcePath,
-  bodyOrThrow,
-} from '@flotilla/cluster/kube';
+import { type ApiResource, discoverResources, findKind, resourcePath } from '@flotilla/cluster/kube';
+import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
 import type { Manifest } from '@flotilla/cluster/manifests';
 import { readMetadataFields, qualifiedKind } from './targets.ts';
 

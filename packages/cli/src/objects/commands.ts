@@ -2,7 +2,7 @@
  * Defines the commands that read and write objects, with their flags: `flotilla get`, `top`, `apply`, `delete`, `url`
  * and `logs`.
  */
-import type { KubeConnection } from '@flotilla/cluster/kube';
+import { type KubeConnection, openKubeConnection } from '@flotilla/api-client/raw-connection';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { type KubeconfigChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import { type KubeFlags, withKube } from '../cluster-choice/cluster-flags.ts';
@@ -12,7 +12,6 @@ async function withConnection(
   choice: KubeconfigChoice,
   use: (connection: KubeConnection) => Promise<void>,
 ): Promise<void> {
-  const { openKubeConnection } = await import('@flotilla/cluster/kube');
   const connection = await openKubeConnection(chooseKubeconfig(choice));
   try {
     await use(connection);

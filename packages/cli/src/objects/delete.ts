@@ -1,14 +1,7 @@
 /** Implements `flotilla delete`, which deletes objects by name, selector or manifest. */
 import { OperatingError, errorMessageOf } from '@flotilla/base';
-import {
-  type Fields,
-  type KubeConnection,
-  discoverResources,
-  findKind,
-  recordsInList,
-  bodyOrThrow,
-  stringOrEmpty,
-} from '@flotilla/cluster/kube';
+import { type Fields, discoverResources, findKind, recordsInList, stringOrEmpty } from '@flotilla/cluster/kube';
+import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
 import type { Manifest } from '@flotilla/cluster/manifests';
 import {
   type Scope,

@@ -1,13 +1,7 @@
 /** Implements `flotilla get`, whose output matches that of `kubectl get`. */
 import { OperatingError, blankControlCharacters, errorMessageOf, jsonText, textTable } from '@flotilla/base';
-import {
-  type Fields,
-  type KubeConnection,
-  discoverResources,
-  recordsInList,
-  bodyOrThrow,
-  stringOrEmpty,
-} from '@flotilla/cluster/kube';
+import { type Fields, discoverResources, recordsInList, stringOrEmpty } from '@flotilla/cluster/kube';
+import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
 import { type Scope, type Target, readMetadataFields, targetPath, qualifiedKind, resolveTargets } from './targets.ts';
 import { yamlText } from '../terminal/yaml-text.ts';
 

@@ -2,7 +2,8 @@
 import { type LabelSelector, type Pod, labelSelectorText, compileLabelSelector } from '@flotilla/api';
 import { restPath, restQuery } from '@flotilla/api-client/rest';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
-import { type KubeConnection, discoverResources, findResource, bodyOrThrow } from '@flotilla/cluster/kube';
+import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
+import { discoverResources, findResource } from '@flotilla/cluster/kube';
 import { type Target, targetPath, resolveTargets } from './targets.ts';
 
 export interface LogsOptions {

@@ -12,7 +12,7 @@ import {
   systemClock,
   timeoutSignal,
 } from '@flotilla/base';
-import { type KubeConnection, bodyOrThrow } from '@flotilla/cluster/kube';
+import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
 import { ingressLine, serviceLine } from '../view/urls.ts';
 
 /**

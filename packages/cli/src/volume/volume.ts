@@ -20,7 +20,7 @@ import {
   resumeClaim,
   undeleteClaim,
 } from '@flotilla/volumes';
-import { connectionTo } from '@flotilla/cluster/kube';
+import { connectionTo } from '@flotilla/api-client/raw-connection';
 import type { KubeconfigOptions } from '@flotilla/api-client';
 import { timeText } from '../terminal/units.ts';
 import { type KubeconfigChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';

@@ -3,7 +3,7 @@ import { failure, flotilla, output, start } from '../support/flotilla.ts';
 import { dockerOptionsOf, pausedCondition, pods } from '@flotilla/api';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
-import { filterInput, parseDetachKeys } from '../../dist/compose/container/attach.js';
+import { filterInput, parseDetachKeys } from '@flotilla/compose/commands/container/attach';
 import { endExec, serveProject } from '../support/compose.ts';
 import { emptyHome } from '../support/home.ts';
 

@@ -8,7 +8,7 @@ import t from 'tap';
 import { type Execution, serveProject } from '../support/compose.ts';
 import { emptyHome, home, project, write } from '../support/home.ts';
 
-const { build } = await import('../../dist/compose/images/build.js');
+const { build } = await import('@flotilla/compose/commands/images/build');
 
 t.afterEach(emptyHome);
 

@@ -109,7 +109,7 @@ void t.test('--dry-run refuses the commands and flags that have no preview', asy
 });
 
 void t.test('code that ignores --dry-run can neither write to the API nor connect to a container', async (t) => {
-  const { withSession } = await import('../../dist/compose/session/session.js');
+  const { withSession } = await import('@flotilla/compose/commands/session/session');
   const { api } = await serveProject(t, { web: {} });
   await api.put(pod('a'));
   const [at, { env }] = [{ namespace: 'default', name: 'a' }, process];

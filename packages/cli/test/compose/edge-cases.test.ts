@@ -5,7 +5,7 @@ import { until } from '@flotilla/base/test/support/until';
 import { stackServices, toObjectName } from '@flotilla/compose';
 import { oneOffKey } from '@flotilla/compose/project';
 import t from 'tap';
-import { enableAddon } from '../../dist/compose/session/session.js';
+import { enableAddon } from '@flotilla/compose/commands/session/session';
 import { pod, serveApi } from '../support/api.ts';
 import { container, endExec, serveProject } from '../support/compose.ts';
 import { emptyHome } from '../support/home.ts';

@@ -6,7 +6,7 @@ import { needs } from '@flotilla/base/test/support/machine-abilities';
 import { loadProject } from '@flotilla/compose/project';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import t from 'tap';
-import { withBindablePorts } from '../../dist/compose/session/local-machine.js';
+import { withBindablePorts } from '@flotilla/compose/commands/session/local-machine';
 import { pod, refuse } from '../support/api.ts';
 import { addMachine } from '../support/clusters.ts';
 import { container, serveProject } from '../support/compose.ts';

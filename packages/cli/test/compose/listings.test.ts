@@ -2,10 +2,10 @@
 import { exited, running, scriptSession, service, toState } from '../support/scripted-session.ts';
 import { imageHealthcheckCondition } from '@flotilla/api';
 import t from 'tap';
-import { listImages } from '../../dist/compose/images/images.js';
+import { listImages } from '../../dist/compose/images.js';
 import { listReplicas, port, ps } from '../../dist/compose/ps.js';
 import { formatRows } from '../../dist/terminal/row-format.js';
-import { findOrphanServices, isStopped } from '../../dist/compose/session/selection.js';
+import { findOrphanServices, isStopped } from '@flotilla/compose/commands/session/selection';
 import { container } from '../support/compose.ts';
 
 void t.test('a stopped replica is listed with its ID and its node, and without a pod', async (t) => {

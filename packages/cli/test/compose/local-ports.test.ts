@@ -7,7 +7,7 @@ import { systemClock } from '@flotilla/base';
 import type { ServiceState } from '@flotilla/compose/project';
 import { override } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
-import { checkLocalPorts, withPortsReleased } from '../../dist/compose/session/local-machine.js';
+import { checkLocalPorts, withPortsReleased } from '@flotilla/compose/commands/session/local-machine';
 import { createFastClock } from '../support/clock.ts';
 
 /** Occupies a TCP port and a UDP port, and replaces the system's clock with a simulated one. */

@@ -1,9 +1,9 @@
 /** Tests how Compose commands wait for services, and which exits end `compose up`. */
 import { exited, goalsFor, running, scriptSession, service } from '../support/scripted-session.ts';
 import t from 'tap';
-import { type ExitFlags, followExits } from '../../dist/compose/exits.js';
-import { awaitServices } from '../../dist/compose/session/session.js';
-import { checkDependenciesExist, startInOrder } from '../../dist/compose/start-order.js';
+import { type ExitFlags, followExits } from '@flotilla/compose/commands/exits';
+import { awaitServices } from '@flotilla/compose/commands/session/session';
+import { checkDependenciesExist, startInOrder } from '@flotilla/compose/commands/start-order';
 import { container } from '../support/compose.ts';
 
 void t.test(

@@ -2,10 +2,10 @@
 import { emptyHome, write } from '../support/home.ts';
 import { OperatingError } from '@flotilla/base';
 import t from 'tap';
-import type { PullFlags, PushFlags, RegistryImages } from '../../dist/compose/images/registry.js';
+import type { PullFlags, PushFlags, RegistryImages } from '@flotilla/compose/commands/images/registry';
 
-const { loadInvokedProject } = await import('../../dist/compose/session/load.js');
-const { pullHere, push } = await import('../../dist/compose/images/registry.js');
+const { loadInvokedProject } = await import('@flotilla/compose/commands/session/load');
+const { pullHere, push } = await import('@flotilla/compose/commands/images/registry');
 
 t.afterEach(emptyHome);
 

@@ -6,7 +6,7 @@ import { toObjectName } from '@flotilla/compose';
 import { oneOffKey } from '@flotilla/compose/project';
 import { override } from '@flotilla/base/test/support/bench';
 import t from 'tap';
-import { findLoweredLimits } from '../../dist/compose/session/local-machine.js';
+import { findLoweredLimits } from '@flotilla/compose/commands/session/local-machine';
 import type { TestApi } from '../support/api.ts';
 import { addMachine, useOwnImageStore } from '../support/clusters.ts';
 import { container, endExec, serveProject } from '../support/compose.ts';

@@ -14,10 +14,10 @@ import { pack } from 'tar-stream';
 import { container, serveProject } from '../support/compose.ts';
 import { emptyHome, write } from '../support/home.ts';
 
-const { unpackEntries } = await import('../../dist/compose/container/cp-entries.js');
-const { writeEntries } = await import('../../dist/compose/container/cp-local.js');
-const { copiesAsRoot } = await import('../../dist/compose/container/cp-container.js');
-const { parseCopy } = await import('../../dist/compose/container/cp.js');
+const { unpackEntries } = await import('@flotilla/compose/commands/container/cp-entries');
+const { writeEntries } = await import('@flotilla/compose/commands/container/cp-local');
+const { copiesAsRoot } = await import('@flotilla/compose/commands/container/cp-container');
+const { parseCopy } = await import('@flotilla/compose/commands/container/cp');
 
 t.afterEach(emptyHome);
 

@@ -8,7 +8,8 @@ import { writeFile } from 'node:fs/promises';
 import { startStore } from '@flotilla/backup/test/support/store';
 import t from 'tap';
 
-const { convert, describeSubcommand, recover, restore, snapshot } = await import('../../../state-store/store-server/dist/daemon/subcommands.js');
+const { convert, describeSubcommand, recover, restore, snapshot } =
+  await import('../../../state-store/store-server/dist/daemon/subcommands.js');
 
 void t.test(
   'store restore and store snapshot status reject a missing file argument, invalid flags and a corrupt snapshot',

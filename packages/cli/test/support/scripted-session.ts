@@ -4,7 +4,7 @@ import { EventEmitter, once } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
 import { type Pod, serviceLabel } from '@flotilla/api';
 import type { FollowedState, Goal, ServiceState } from '@flotilla/compose/project';
-import type { Session } from '../../dist/compose/session/session.js';
+import type { Session } from '@flotilla/compose/commands/session/session';
 import { container } from './compose.ts';
 
 export const running = { phase: 'Running', ...container({ running: {} }) };

@@ -7,7 +7,7 @@ import { rmSync, symlinkSync } from 'node:fs';
 import { configMaps } from '@flotilla/api';
 import { createTaskGroup } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { openKubeConnection } from '@flotilla/cluster/kube';
+import { openKubeConnection } from '@flotilla/api-client/raw-connection';
 import t from 'tap';
 import { type TestApi, pod, serveApi } from '../support/api.ts';
 import { createFastClock } from '../support/clock.ts';

@@ -110,3 +110,4 @@ export {
   encodeVolumeFrame,
   maxPieceBytes,
 } from './client/volume-protocol.ts';
+export { waitForControllers } from './wait-for-controllers.ts';

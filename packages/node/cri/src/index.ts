@@ -13,7 +13,36 @@ export {
   type SharedSource,
 } from './cri-images.ts';
 export type { ContainerStats, StatsService } from './cri-stats.ts';
-export { type CallOptions, type Container, type ContainerConfig, type ContainerEventResponse, type ContainerEventType, type ContainerFilter, type ContainerNetwork, type ContainerState, type ContainerStatus, type DNSConfig, type ExecSyncResponse, type IDMapping, type KeyValue, type LinuxContainerResources, type NamespaceOption, type PodSandbox, type PodSandboxConfig, type PodSandboxFilter, type PodSandboxMetadata, type PodSandboxState, type PodSandboxStatus, type PortMapping, type Rlimit, type RuntimeService, type SecurityProfile, type UserFiles, type UserNamespaceOption, sharedLimitsAnnotation } from './cri.ts';
+export {
+  type CallOptions,
+  type Container,
+  type ContainerConfig,
+  type ContainerEventResponse,
+  type ContainerEventType,
+  type ContainerFilter,
+  type ContainerNetwork,
+  type ContainerState,
+  type ContainerStatus,
+  type DNSConfig,
+  type ExecSyncResponse,
+  type IDMapping,
+  type KeyValue,
+  type LinuxContainerResources,
+  type NamespaceOption,
+  type PodSandbox,
+  type PodSandboxConfig,
+  type PodSandboxFilter,
+  type PodSandboxMetadata,
+  type PodSandboxState,
+  type PodSandboxStatus,
+  type PortMapping,
+  type Rlimit,
+  type RuntimeService,
+  type SecurityProfile,
+  type UserFiles,
+  type UserNamespaceOption,
+  sharedLimitsAnnotation,
+} from './cri.ts';
 export { type LogStream, parseEntry } from './logs/cri-log.ts';
 export { type LogRequest, readLog } from './logs/read-log.ts';
 export {

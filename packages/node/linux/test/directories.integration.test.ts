@@ -32,7 +32,14 @@ import {
   unmountBelow,
 } from '@flotilla/linux';
 import { parseMounts } from '../dist/machine-mounts.js';
-import { createDirectory, createFiles, describeFailure, idleScript, override, startScript } from '@flotilla/base/test/support/bench';
+import {
+  createDirectory,
+  createFiles,
+  describeFailure,
+  idleScript,
+  override,
+  startScript,
+} from '@flotilla/base/test/support/bench';
 
 const options = onOwnMachine();
 const modeText = (path: string): string => (statSync(path).mode & 0o777).toString(8);

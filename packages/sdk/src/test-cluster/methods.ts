@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { type ApiClient, type ApiClientOptions, createApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
-import { type KubeConnection, connectionTo, bodyOrThrow } from '@flotilla/cluster/kube';
+import { type KubeConnection, connectionTo, bodyOrThrow } from '@flotilla/api-client/raw-connection';
 import type { Cluster, TestNamespace } from './api.ts';
 import type { FailoverRequest } from './failover.ts';
 import { pause, createScope } from './scope.ts';

@@ -8,7 +8,6 @@ import { type Readiness, assessCustomReadiness, assessReadiness } from '@flotill
 import { OperatingError, isRecord } from '@flotilla/base';
 import {
   type Fields,
-  type KubeConnection,
   discoverResources,
   findResource,
   inApplyOrder,
@@ -16,8 +15,8 @@ import {
   resourcePath,
   serverSideApply,
   stringOrEmpty,
-  bodyOrThrow,
 } from '@flotilla/cluster/kube';
+import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
 import { type Manifest, parseManifests, readManifests } from '@flotilla/cluster/manifests';
 import type { ReadyOptions, Scope } from './api.ts';
 

@@ -16,7 +16,15 @@ import {
   sleep,
 } from '@flotilla/base';
 import { findTool } from '@flotilla/linux';
-import { type Acceptor, type ProcessControl, type ProcessEvent, type ProcessState, daemonArguments, sizedEnvironment, startSupervisedProcess } from '@flotilla/base/daemon';
+import {
+  type Acceptor,
+  type ProcessControl,
+  type ProcessEvent,
+  type ProcessState,
+  daemonArguments,
+  sizedEnvironment,
+  startSupervisedProcess,
+} from '@flotilla/base/daemon';
 import type { ComponentInstance } from '../manager/component-manager.ts';
 import {
   type AnyComponent,

@@ -4,7 +4,7 @@
  */
 import { restPath } from '@flotilla/api-client/rest';
 import { type JsonObject, OperatingError, isRecord, recordsInList, stringOrEmpty } from '@flotilla/base';
-import { type KubeConnection, bodyOrThrow } from './connection.ts';
+import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
 
 export interface ApiResource {
   readonly group: string;

@@ -2,7 +2,6 @@
  * Exports untyped API requests and discovery, which work with objects of any kind. They are used by the `flotilla`
  * command, by the test cluster, and to apply a directory of manifests.
  */
-export { type KubeConnection, connectionTo, openKubeConnection, bodyOrThrow } from './connection.ts';
 export { type ApiResource, discoverResources, findKind, findResource, resourcePath } from './discovery.ts';
 export { type JsonObject as Fields, recordsInList, stringOrEmpty } from '@flotilla/base';
 export { inApplyOrder, serverSideApply } from './server-side-apply.ts';

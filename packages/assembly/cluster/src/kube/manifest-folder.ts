@@ -8,7 +8,7 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
-import type { KubeConnection } from './connection.ts';
+import type { KubeConnection } from '@flotilla/api-client/raw-connection';
 import { discoverResources } from './discovery.ts';
 import { isManifestName } from './manifest-files.ts';
 import { type Manifest, readManifests } from './manifests.ts';

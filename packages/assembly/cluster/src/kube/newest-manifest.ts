@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import type { Annotation } from '@flotilla/api';
 import { type JsonObject, OperatingError, isRecord } from '@flotilla/base';
-import { type KubeConnection, bodyOrThrow } from './connection.ts';
+import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
 import { findKind, resourcePath } from './discovery.ts';
 import type { Manifest } from './manifests.ts';
 import { type ApplyOptions, serverSideApply } from './server-side-apply.ts';

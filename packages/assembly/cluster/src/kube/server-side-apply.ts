@@ -1,7 +1,7 @@
 /**
  * Applies manifests with server-side apply, so that a field removed from a manifest is also removed from its object.
  */
-import { type KubeConnection, bodyOrThrow } from './connection.ts';
+import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
 import { type ApiResource, findKind, resourcePath } from './discovery.ts';
 import type { Manifest } from './manifests.ts';
 

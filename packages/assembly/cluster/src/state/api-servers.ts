@@ -23,4 +23,3 @@ export function forgetApiServer(file: string, server: string): void {
   const others = readApiServers(file).filter((one) => one !== server);
   replaceFile(file, `${JSON.stringify(others)}\n`, { flush: true });
 }
-

@@ -10,7 +10,12 @@ import { until } from '@flotilla/base/test/support/until';
 import { createDirectory, describeFailure } from '@flotilla/base/test/support/bench';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import t, { type Test } from 'tap';
-import { type Monitored, monitoringFlags, parseMonitoringFlags, syncedCheck } from '../../../../control-plane/api-client/dist/daemon/monitoring.js';
+import {
+  type Monitored,
+  monitoringFlags,
+  parseMonitoringFlags,
+  syncedCheck,
+} from '../../../../control-plane/api-client/dist/daemon/monitoring.js';
 import { selfSignedCertificate } from '@flotilla/base/daemon';
 import { serveHttp } from '../support/bench.ts';
 

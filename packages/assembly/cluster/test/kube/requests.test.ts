@@ -3,15 +3,8 @@ import { createHash } from 'node:crypto';
 import { text } from 'node:stream/consumers';
 import { describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
-import {
-  bodyOrThrow,
-  discoverResources,
-  findKind,
-  findResource,
-  inApplyOrder,
-  openKubeConnection,
-  serverSideApply,
-} from '../../dist/kube/index.js';
+import { bodyOrThrow, openKubeConnection } from '../../../../control-plane/api-client/dist/client/raw-connection.js';
+import { discoverResources, findKind, findResource, inApplyOrder, serverSideApply } from '../../dist/kube/index.js';
 import { parseManifests } from '../../dist/kube/manifests.js';
 import { applyUnlessOutdated } from '../../dist/kube/newest-manifest.js';
 import { serveHttp } from '../support/bench.ts';

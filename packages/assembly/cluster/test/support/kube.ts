@@ -1,5 +1,9 @@
 /** Provides a `KubeConnection` that serves discovery from a table and keeps the objects that are applied through it. */
-import type { KubeConnection, KubeRequest, KubeResponse } from '../../dist/kube/connection.js';
+import type {
+  KubeConnection,
+  KubeRequest,
+  KubeResponse,
+} from '../../../../control-plane/api-client/dist/client/raw-connection.js';
 
 const discovery = {
   '/apis': {

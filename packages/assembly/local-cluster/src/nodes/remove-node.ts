@@ -6,7 +6,14 @@ import { configMaps, revokedKeyName, revokedNodeKeys } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { publicKeyHash } from '@flotilla/base';
 import { makeKey } from '@flotilla/base/certificate-signing-request';
-import { type CommandContext, type RunningCluster, type StateDirectory, certificateFiles, nodeCertificateFile, stateDirectoryAt } from '@flotilla/cluster';
+import {
+  type CommandContext,
+  type RunningCluster,
+  type StateDirectory,
+  certificateFiles,
+  nodeCertificateFile,
+  stateDirectoryAt,
+} from '@flotilla/cluster';
 import { replaceFile } from '@flotilla/base/atomic-file';
 import { type NodeRemoval, drainNode, removeNode } from '@flotilla/cluster/node-lifecycle';
 import { ensureObject } from '@flotilla/cluster/objects';

@@ -6,7 +6,26 @@
 import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { type EndStep, createLogger, endAfter, endAll, errorMessageOf, unlessAborted } from '@flotilla/base';
-import { type AdminClients, type Assembly, type AssemblyOptions, type ClusterSpec, type RunningProcess, type RuntimeSpec, type StateDirectory, type WaitMonitor, assembleCluster, etcdctlEnvironment, loadComponent, nodeDirectories, openPodShutdown, requireProvided, removeRunning, runningRecord, stateDirectory, migrateState } from '@flotilla/cluster';
+import {
+  type AdminClients,
+  type Assembly,
+  type AssemblyOptions,
+  type ClusterSpec,
+  type RunningProcess,
+  type RuntimeSpec,
+  type StateDirectory,
+  type WaitMonitor,
+  assembleCluster,
+  etcdctlEnvironment,
+  loadComponent,
+  nodeDirectories,
+  openPodShutdown,
+  requireProvided,
+  removeRunning,
+  runningRecord,
+  stateDirectory,
+  migrateState,
+} from '@flotilla/cluster';
 import { replaceFile } from '@flotilla/base/atomic-file';
 import { removeMemoryDirectoriesBelow } from '@flotilla/linux';
 import type { ClusterConfig } from '../config/cluster-config.ts';

@@ -6,7 +6,15 @@ import { readFileSync } from 'node:fs';
 import { isReason, nodes } from '@flotilla/api';
 import { type ApiClient, createApiClient, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, endAll, sleep, systemClock, unlessAborted } from '@flotilla/base';
-import { type AdminClients, type MachineRecord, type StateDirectory, adminCredential, apiServerName, certificateFiles, nodeCertificateFile } from '@flotilla/cluster';
+import {
+  type AdminClients,
+  type MachineRecord,
+  type StateDirectory,
+  adminCredential,
+  apiServerName,
+  certificateFiles,
+  nodeCertificateFile,
+} from '@flotilla/cluster';
 import { readApiServers, splitHostPort } from '@flotilla/api-client/daemon';
 import { openStoreClient } from '@flotilla/cluster/observe';
 import type { MachineContext } from '../context.ts';

@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { createTaskGroup, endAll, sleep } from '@flotilla/base';
 import { type Component, requireProvided } from '@flotilla/cluster';
-import { connectionTo } from '@flotilla/cluster/kube';
+import { connectionTo } from '@flotilla/api-client/raw-connection';
 import { followManifestFolder } from '@flotilla/cluster/manifest-folder';
 import { startNetworkReport } from '@flotilla/network';
 import { configReport } from '../config/agreement.ts';

@@ -6,7 +6,15 @@ import { readFileSync } from 'node:fs';
 import { dirname, relative } from 'node:path';
 import { type Logger, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
 import { buildKubeconfig } from '@flotilla/base/kubeconfig';
-import { type Component, adminCredential, apiServerName, certificateFiles, isCertificateValid, nodeCertificateFile, stateDirectoryAt } from '@flotilla/cluster';
+import {
+  type Component,
+  adminCredential,
+  apiServerName,
+  certificateFiles,
+  isCertificateValid,
+  nodeCertificateFile,
+  stateDirectoryAt,
+} from '@flotilla/cluster';
 import { replaceFile } from '@flotilla/base/atomic-file';
 import { openApiProbe } from '../clients/api-probe.ts';
 import { type Enrollment, enrollNode } from '../trust/enrollment.ts';

@@ -2,7 +2,17 @@
  * Plans the components that a server runs in addition to the standard control plane: store member maintenance,
  * snapshots, backups, shared images, and the objects that machines need to join.
  */
-import { type Addition, type MulticlusterOptions, type Planned, type PlannedControllersOptions, type PlannedMemberOptions, certificateFiles, kubeletAuthority, memberUrl, storeTls } from '@flotilla/cluster';
+import {
+  type Addition,
+  type MulticlusterOptions,
+  type Planned,
+  type PlannedControllersOptions,
+  type PlannedMemberOptions,
+  certificateFiles,
+  kubeletAuthority,
+  memberUrl,
+  storeTls,
+} from '@flotilla/cluster';
 import { metricsPorts } from '@flotilla/api-client/daemon';
 import type { BackupScheduleOptions } from '../components/backup-schedule.ts';
 import type { ImageSyncOptions } from '../components/image-sync.ts';

@@ -3,7 +3,22 @@ import { dirname } from 'node:path';
 import { type Node, configMaps, nodes } from '@flotilla/api';
 import { type ApiClient, createApiClient } from '@flotilla/api-client';
 import { OperatingError, assert, silentLogger } from '@flotilla/base';
-import { type ClusterSettings, type MachineRecord, type Round, adminCredential, certificateFiles, findLastingProblem, forgetApiServer, loadComponent, planComponents, rememberApiServers, startComponent, waitUntil, writeKeyFile, writeMachineRecord } from '@flotilla/cluster';
+import {
+  type ClusterSettings,
+  type MachineRecord,
+  type Round,
+  adminCredential,
+  certificateFiles,
+  findLastingProblem,
+  forgetApiServer,
+  loadComponent,
+  planComponents,
+  rememberApiServers,
+  startComponent,
+  waitUntil,
+  writeKeyFile,
+  writeMachineRecord,
+} from '@flotilla/cluster';
 import { splitHostPort } from '@flotilla/api-client/daemon';
 import { removeTree } from '@flotilla/linux';
 import { type ClusterClients, findServer, withClients, withNodeClient } from '../clients/clients.ts';

@@ -5,7 +5,15 @@
 import { readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { errorMessageOf } from '@flotilla/base';
-import { type MachineRecord, adminCredential, authorityHash, certificateFiles, rememberApiServers, waitUntil, writeMachineRecord } from '@flotilla/cluster';
+import {
+  type MachineRecord,
+  adminCredential,
+  authorityHash,
+  certificateFiles,
+  rememberApiServers,
+  waitUntil,
+  writeMachineRecord,
+} from '@flotilla/cluster';
 import { readApiServers, splitHostPort } from '@flotilla/api-client/daemon';
 import { type ClusterClients, findServer, withClients } from '../clients/clients.ts';
 import { type CheckedConfig, acceptConfig } from '../config/accepted-config.ts';

@@ -2,7 +2,15 @@
 import { existsSync } from 'node:fs';
 import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
-import { type PodWait, type StateDirectory, processIdentity, readRunning, showWhile, withoutInterruption, waitUntil } from '@flotilla/cluster';
+import {
+  type PodWait,
+  type StateDirectory,
+  processIdentity,
+  readRunning,
+  showWhile,
+  withoutInterruption,
+  waitUntil,
+} from '@flotilla/cluster';
 import { replaceFile } from '@flotilla/base/atomic-file';
 import { hasSystemd, systemctl, toolEnvironment } from '@flotilla/linux';
 import { type MachineContext, requireRecord } from '../context.ts';

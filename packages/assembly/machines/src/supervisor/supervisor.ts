@@ -5,7 +5,18 @@
  */
 import { closeSync, openSync } from 'node:fs';
 import { type Logger, OperatingError, createLogger, endAll, errorMessageOf, systemRandomness } from '@flotilla/base';
-import { type MachineRecord, type StateDirectory, assembleCluster, etcdctlEnvironment, markAsOriginal, prepareStateDirectory, readRunning, removeRunning, runningRecord, writeRunning } from '@flotilla/cluster';
+import {
+  type MachineRecord,
+  type StateDirectory,
+  assembleCluster,
+  etcdctlEnvironment,
+  markAsOriginal,
+  prepareStateDirectory,
+  readRunning,
+  removeRunning,
+  runningRecord,
+  writeRunning,
+} from '@flotilla/cluster';
 import { type ProcessEvent, hostEnvironment, tuneForKubelet } from '@flotilla/base/daemon';
 import { replaceFile } from '@flotilla/base/atomic-file';
 import { daemonOomScore, setOwnOomScore } from '@flotilla/linux';

@@ -5,7 +5,13 @@
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isReason, nodes } from '@flotilla/api';
-import { type ApiClient, createApiClient, isUnreachable, unlessNotFound } from '@flotilla/api-client';
+import {
+  type ApiClient,
+  createApiClient,
+  isUnreachable,
+  unlessNotFound,
+  waitForControllers,
+} from '@flotilla/api-client';
 import {
   OperatingError,
   errorCodeOf,
@@ -18,7 +24,6 @@ import {
 import { makeKey } from '@flotilla/base/certificate-signing-request';
 import { type StateDirectory, type WaitMonitor, writeKeyFile } from '@flotilla/cluster';
 import { revokeNode } from '@flotilla/cluster/node-lifecycle';
-import { waitForControllers } from '@flotilla/cluster/objects';
 import { clientCertificate, readPair, requestCertificate, servingCertificate } from '@flotilla/kubelet';
 import { retryWhileUnavailable } from '../retry.ts';
 import type { ClusterInfo } from './cluster-info.ts';

@@ -13,17 +13,17 @@ import {
   withCluster,
   withImageStore,
 } from '../actions.ts';
-import type { BuildFlags } from '../images/build.ts';
+import type { BuildFlags } from '@flotilla/compose/commands/images/build';
 import type { ConfigFlags } from '../config.ts';
 import { addContainerCommands, addFileCommands } from './container-commands.ts';
-import type { DownFlags, RmFlags } from '../down.ts';
-import { addDryRunFlag } from '../session/dry-run-flag.ts';
+import type { DownFlags, RmFlags } from '@flotilla/compose/commands/down';
+import { addDryRunFlag } from './dry-run-flag.ts';
 import { explainRefusals } from './docker-syntax.ts';
 import { addInspectionCommands, addReplicaCommands } from './inspection-commands.ts';
-import type { KillFlags } from '../kill.ts';
-import type { PullFlags, PushFlags } from '../images/registry.ts';
-import type { StopFlags, WaitFlags } from '../stop.ts';
-import type { UpFlags } from '../up.ts';
+import type { KillFlags } from '@flotilla/compose/commands/kill';
+import type { PullFlags, PushFlags } from '@flotilla/compose/commands/images/registry';
+import type { StopFlags, WaitFlags } from '@flotilla/compose/commands/stop';
+import type { UpFlags } from '@flotilla/compose/commands/up';
 import { withChoice } from '../../cluster-choice/cluster-flags.ts';
 import type { ImageFlags } from '../../image/image.ts';
 import type { ProgramContext } from '../../terminal/context.ts';
@@ -209,7 +209,9 @@ function addUpCommands(group: Command, { inSession, images }: Actions): void {
     .option('--timestamps', 'print timestamps');
   withCreationFlags(withStopTimeout(withWaitFlags(withLogFormat(up)))).action(
     (services: string[], flags: UpFlags & ClusterFlags) =>
-      inSession(services, flags, async (session) => (await import('../up.ts')).up(session, flags, images(flags))),
+      inSession(services, flags, async (session) =>
+        (await import('@flotilla/compose/commands/up')).up(session, flags, images(flags)),
+      ),
   );
 
   const create = group
@@ -217,7 +219,11 @@ function addUpCommands(group: Command, { inSession, images }: Actions): void {
     .description('create or update the services without starting them');
   withCreationFlags(create).action((services: string[], flags: UpFlags & ClusterFlags) =>
     inSession(services, flags, async (session) =>
-      (await import('../up.ts')).up(session, { ...flags, start: false, timeout: undefined }, images(flags)),
+      (await import('@flotilla/compose/commands/up')).up(
+        session,
+        { ...flags, start: false, timeout: undefined },
+        images(flags),
+      ),
     ),
   );
 
@@ -228,7 +234,11 @@ function addUpCommands(group: Command, { inSession, images }: Actions): void {
   withImageStore(withCluster(scale)).action((scales: string[], flags: { deps: boolean } & ClusterFlags) => {
     const services = scales.map((one) => one.replace(/=.*/, ''));
     return inSession(services, flags, async (session) =>
-      (await import('../up.ts')).up(session, { deps: flags.deps, scale: scales, detach: true }, images(flags)),
+      (await import('@flotilla/compose/commands/up')).up(
+        session,
+        { deps: flags.deps, scale: scales, detach: true },
+        images(flags),
+      ),
     );
   });
 
@@ -241,7 +251,7 @@ function addUpCommands(group: Command, { inSession, images }: Actions): void {
     .option('--quiet', "don't print the progress of builds");
   withImageStore(withCluster(watch)).action((services: string[], flags: { up: boolean } & ClusterFlags) =>
     inSession(services, flags, async (session) =>
-      (await import('../up.ts')).watchCommand(session, flags, images(flags)),
+      (await import('@flotilla/compose/commands/up')).watchCommand(session, flags, images(flags)),
     ),
   );
 }
@@ -263,21 +273,27 @@ function addLifecycleCommands(group: Command, { inSessionByName: inSession, imag
       'also remove services that are not in the compose file, and containers created by `compose run`',
     );
   withCluster(withStopTimeout(down)).action((services: string[], flags: DownFlags & ClusterFlags) =>
-    inSession(services, flags, async (session) => (await import('../down.ts')).down(session, flags, images(flags))),
+    inSession(services, flags, async (session) =>
+      (await import('@flotilla/compose/commands/down')).down(session, flags, images(flags)),
+    ),
   );
 
   const stop = group
     .command('stop [services...]')
     .description('stop the services, dependents first, and keep their volumes and files');
   withCluster(withStopTimeout(stop)).action((services: string[], flags: StopFlags & ClusterFlags) =>
-    inSession(services, flags, async (session) => (await import('../stop.ts')).stop(session, flags)),
+    inSession(services, flags, async (session) =>
+      (await import('@flotilla/compose/commands/stop')).stop(session, flags),
+    ),
   );
 
   const start = group
     .command('start [services...]')
     .description('start stopped services and their dependencies; use `up` to apply changes to the compose file');
   withCluster(withWaitFlags(start)).action((services: string[], flags: WaitFlags & ClusterFlags) =>
-    inSession(services, flags, async (session) => (await import('../stop.ts')).start(session, flags)),
+    inSession(services, flags, async (session) =>
+      (await import('@flotilla/compose/commands/stop')).start(session, flags),
+    ),
   );
 
   const restart = group
@@ -288,7 +304,9 @@ function addLifecycleCommands(group: Command, { inSessionByName: inSession, imag
     .option('--no-deps', "don't restart dependent services, even if their depends_on has restart: true");
   withCluster(withStopTimeout(restart)).action(
     (services: string[], flags: StopFlags & { deps: boolean } & ClusterFlags) =>
-      inSession(services, flags, async (session) => (await import('../stop.ts')).restart(session, flags)),
+      inSession(services, flags, async (session) =>
+        (await import('@flotilla/compose/commands/stop')).restart(session, flags),
+      ),
   );
 
   const kill = group
@@ -297,7 +315,9 @@ function addLifecycleCommands(group: Command, { inSessionByName: inSession, imag
     .option('-s, --signal <signal>', 'name or number of the signal', 'SIGKILL')
     .option('--remove-orphans', 'also signal services that are not in the compose file');
   withCluster(kill).action((services: string[], flags: KillFlags & ClusterFlags) =>
-    inSession(services, flags, async (session) => (await import('../kill.ts')).kill(session, flags)),
+    inSession(services, flags, async (session) =>
+      (await import('@flotilla/compose/commands/kill')).kill(session, flags),
+    ),
   );
 
   const rm = group
@@ -308,7 +328,9 @@ function addLifecycleCommands(group: Command, { inSessionByName: inSession, imag
     .option('-s, --stop', 'stop the services first')
     .option('-v, --volumes', "also delete the services' anonymous volumes, with their data");
   withCluster(rm).action((services: string[], flags: RmFlags & ClusterFlags) =>
-    inSession(services, flags, async (session) => (await import('../down.ts')).removeContainers(session, flags)),
+    inSession(services, flags, async (session) =>
+      (await import('@flotilla/compose/commands/down')).removeContainers(session, flags),
+    ),
   );
 }
 
@@ -316,7 +338,7 @@ function addImageCommands(group: Command, { invocation, images, inSession, hasOw
   const loaded = async (services: readonly string[]) => ({
     ...invocation(services),
     project: await (
-      await import('../session/load.ts')
+      await import('@flotilla/compose/commands/session/load')
     ).loadInvokedProject(invocation(services), { startsServices: false }),
   });
   const build = group
@@ -335,9 +357,13 @@ function addImageCommands(group: Command, { invocation, images, inSession, hasOw
     .addOption(hiddenOption('--force-rm'));
   withImageStore(withChoice(build)).action(
     async (services: string[], flags: BuildFlags & ImageFlags & { push?: boolean }) => {
-      const project = await (await import('../images/build.ts')).build(invocation(services), flags, images(flags));
+      const project = await (
+        await import('@flotilla/compose/commands/images/build')
+      ).build(invocation(services), flags, images(flags));
       if (flags.push)
-        await (await import('../images/registry.ts')).push({ ...invocation([]), project }, flags, images(flags));
+        await (
+          await import('@flotilla/compose/commands/images/registry')
+        ).push({ ...invocation([]), project }, flags, images(flags));
     },
   );
 
@@ -357,7 +383,7 @@ function addImageCommands(group: Command, { invocation, images, inSession, hasOw
     )
     .option('-q, --quiet', "don't print progress");
   withImageStore(withCluster(pull)).action(async (services: string[], flags: PullFlags & ClusterFlags & ImageFlags) => {
-    const { pullHere, pullInCluster } = await import('../images/registry.ts');
+    const { pullHere, pullInCluster } = await import('@flotilla/compose/commands/images/registry');
     if (flags.imageDir !== undefined || !hasOwnMachines(flags))
       return pullHere(await loaded(services), flags, images(flags));
     if (flags.registries !== undefined)
@@ -374,7 +400,7 @@ function addImageCommands(group: Command, { invocation, images, inSession, hasOw
     .option('--ignore-push-failures', 'succeed even if some images could not be pushed')
     .option('-q, --quiet', "don't print progress");
   withImageStore(withChoice(push)).action(async (services: string[], flags: PushFlags & ImageFlags) =>
-    (await import('../images/registry.ts')).push(await loaded(services), flags, images(flags)),
+    (await import('@flotilla/compose/commands/images/registry')).push(await loaded(services), flags, images(flags)),
   );
 }
 

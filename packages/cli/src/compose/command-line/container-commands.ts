@@ -11,11 +11,11 @@ import {
   withCluster,
   withImageStore,
 } from '../actions.ts';
-import type { AttachFlags } from '../container/attach.ts';
-import type { CommitFlags } from '../container/commit.ts';
-import type { CpFlags, ExportFlags } from '../container/cp.ts';
-import type { ExecFlags } from '../container/exec.ts';
-import type { RunFlags } from '../run.ts';
+import type { AttachFlags } from '@flotilla/compose/commands/container/attach';
+import type { CommitFlags } from '@flotilla/compose/commands/container/commit';
+import type { CpFlags, ExportFlags } from '@flotilla/compose/commands/container/cp';
+import type { ExecFlags } from '@flotilla/compose/commands/container/exec';
+import type { RunFlags } from '@flotilla/compose/commands/run';
 import type { ImageFlags } from '../../image/image.ts';
 
 /**
@@ -82,7 +82,7 @@ export function addContainerCommands(group: Command, { inSession, inSessionByNam
   withImageStore(withCluster(run)).action(
     (service: string, command: string[], flags: RunFlags & ClusterFlags & ImageFlags) =>
       inSession([service], flags, async (session) =>
-        (await import('../run.ts')).run(session, { ...flags, command }, images(flags)),
+        (await import('@flotilla/compose/commands/run')).run(session, { ...flags, command }, images(flags)),
       ),
   );
 
@@ -92,7 +92,7 @@ export function addContainerCommands(group: Command, { inSession, inSessionByNam
     .option('--index <number>', 'replica to run the command in, counted from 1', parsePositiveInteger);
   withCluster(exec).action((service: string, command: string[], flags: ExecFlags & ClusterFlags) =>
     inSessionByName([service], flags, async (session) =>
-      (await import('../container/exec.ts')).exec(session, command, flags),
+      (await import('@flotilla/compose/commands/container/exec')).exec(session, command, flags),
     ),
   );
 
@@ -106,7 +106,7 @@ export function addContainerCommands(group: Command, { inSession, inSessionByNam
     .addOption(hiddenOption('--sig-proxy'));
   withCluster(attach).action((service: string, flags: AttachFlags & ClusterFlags) =>
     inSessionByName([service], flags, async (session) =>
-      (await import('../container/attach.ts')).attach(session, flags),
+      (await import('@flotilla/compose/commands/container/attach')).attach(session, flags),
     ),
   );
 
@@ -117,7 +117,9 @@ export function addContainerCommands(group: Command, { inSession, inSessionByNam
   for (const command of [pause, unpause])
     withCluster(command).action((services: string[], flags: ClusterFlags) =>
       inSessionByName(services, flags, async (session) =>
-        (await import('../container/pause.ts')).setServicesPaused(session, { paused: command === pause }),
+        (await import('@flotilla/compose/commands/container/pause')).setServicesPaused(session, {
+          paused: command === pause,
+        }),
       ),
     );
 }
@@ -139,7 +141,7 @@ export function addFileCommands(group: Command, { inSessionByName, images }: Act
   withImageStore(withCluster(commit)).action(
     (service: string, tag: string | undefined, flags: CommitFlags & ClusterFlags & ImageFlags) =>
       inSessionByName([service], flags, async (session) =>
-        (await import('../container/commit.ts')).commit(session, { ...flags, tag }, images(flags)),
+        (await import('@flotilla/compose/commands/container/commit')).commit(session, { ...flags, tag }, images(flags)),
       ),
   );
 
@@ -150,7 +152,7 @@ export function addFileCommands(group: Command, { inSessionByName, images }: Act
     .option('-o, --output <file>', 'write to this file instead of standard output');
   withCluster(exportFiles).action((service: string, flags: ExportFlags & ClusterFlags) =>
     inSessionByName([service], flags, async (session) =>
-      (await import('../container/cp.ts')).exportFiles(session, flags),
+      (await import('@flotilla/compose/commands/container/cp')).exportFiles(session, flags),
     ),
   );
 
@@ -171,7 +173,7 @@ export function addFileCommands(group: Command, { inSessionByName, images }: Act
     )
     .option('-L, --follow-link', 'if the source is a symbolic link, copy its target');
   withCluster(cp).action(async (source: string, destination: string, flags: CpFlags & ClusterFlags) => {
-    const { cp: copyFiles, parseCopy } = await import('../container/cp.ts');
+    const { cp: copyFiles, parseCopy } = await import('@flotilla/compose/commands/container/cp');
     const copy = parseCopy(source, destination);
     return inSessionByName([copy.service], flags, (session) => copyFiles(session, copy, flags));
   });

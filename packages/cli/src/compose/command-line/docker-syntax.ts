@@ -1,6 +1,6 @@
 /** Makes commander read the arguments of `flotilla compose` as Docker Compose does, and explains what it refuses. */
 import type { Command } from 'commander';
-import { meansTrue } from '../booleans.ts';
+import { meansTrue } from '@flotilla/compose/commands/booleans';
 
 const noBuildKit = "it needs BuildKit, and Flotilla's own builder has no such feature";
 const noDigests = '`compose config` contacts no registry; write the digests into the compose file';

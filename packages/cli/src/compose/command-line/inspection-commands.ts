@@ -9,9 +9,9 @@ import {
   withCluster,
   withLogFormat,
 } from '../actions.ts';
-import type { EventsFlags } from '../events.ts';
-import type { ImagesFlags } from '../images/images.ts';
-import type { LogsFlags } from '../logs.ts';
+import type { EventsFlags } from '@flotilla/compose/commands/events';
+import type { ImagesFlags } from '../images.ts';
+import type { LogsFlags } from '@flotilla/compose/commands/logs';
 import type { LsFlags } from '../ls.ts';
 import type { PortFlags, PsFlags } from '../ps.ts';
 import type { StatsFlags } from '../usage.ts';
@@ -82,7 +82,9 @@ export function addInspectionCommands(
     .option('-t, --timestamps', 'print timestamps')
     .option('--index <number>', 'print only the logs of this replica, counted from 1', parsePositiveInteger);
   withCluster(withLogFormat(logs)).action((services: string[], flags: LogsFlags & ClusterFlags) =>
-    inSession(services, flags, async (session) => (await import('../logs.ts')).logs(session, flags)),
+    inSession(services, flags, async (session) =>
+      (await import('@flotilla/compose/commands/logs')).logs(session, flags),
+    ),
   );
 }
 
@@ -109,7 +111,7 @@ export function addReplicaCommands(group: Command, { inSessionByName: inSession,
     .addOption(new Option('--format <format>', 'output format').choices(['table', 'json']).default('table'));
   withCluster(listImages).action((services: string[], flags: ImagesFlags & ClusterFlags) =>
     inSession(services, flags, async (session) =>
-      (await import('../images/images.ts')).listImages(session, flags, images(flags)),
+      (await import('../images.ts')).listImages(session, flags, images(flags)),
     ),
   );
 
@@ -135,7 +137,9 @@ export function addReplicaCommands(group: Command, { inSessionByName: inSession,
     .option('--json', 'print each event as a JSON object')
     .option('--until <time>', 'exit at this time');
   withCluster(events).action((services: string[], flags: EventsFlags & ClusterFlags) =>
-    inSession(services, flags, async (session) => (await import('../events.ts')).events(session, flags)),
+    inSession(services, flags, async (session) =>
+      (await import('@flotilla/compose/commands/events')).events(session, flags),
+    ),
   );
 
   const wait = group
@@ -143,6 +147,8 @@ export function addReplicaCommands(group: Command, { inSessionByName: inSession,
     .description("wait until the services' containers have exited, and exit with their exit code")
     .option('--down-project', 'then remove all services of the project, as `down --remove-orphans` does');
   withCluster(wait).action((services: string[], flags: { downProject?: boolean } & ClusterFlags) =>
-    inSession(services, flags, async (session) => (await import('../events.ts')).wait(session, flags, images(flags))),
+    inSession(services, flags, async (session) =>
+      (await import('@flotilla/compose/commands/events')).wait(session, flags, images(flags)),
+    ),
   );
 }

@@ -6,10 +6,10 @@ import { type Project, projectNamespace, readState, storedProject, requireServic
 import { chooseNode } from '../../cluster-choice/choose-cluster.ts';
 import type { Interrupts } from '../../terminal/pod-wait.ts';
 import type { CommandWaits } from '../../terminal/waits.ts';
-import { restrictAccess } from './read-only-cluster.ts';
-import { type Invocation, loadInvokedProject } from './load.ts';
+import { restrictAccess } from '@flotilla/compose/commands/session/read-only-cluster';
+import { type Invocation, loadInvokedProject } from '@flotilla/compose/commands/session/load';
 import { type ClusterRequest, type ProjectCluster, withProjectCluster } from './project-cluster.ts';
-import type { Session } from './session.ts';
+import type { Session } from '@flotilla/compose/commands/session/session';
 
 export interface ClusterInvocation extends Invocation, Pick<Interrupts, 'forwardSignals'> {
   /**

@@ -17,7 +17,7 @@ import { namesSharedCluster } from '../../cluster-choice/project.ts';
 import { startSharedCluster } from '../../local-cluster/start-shared.ts';
 import { waitUntilStarted } from '../../local-cluster/turns.ts';
 import type { ProgramContext } from '../../terminal/context.ts';
-import { toReadOnlyClient } from './read-only-cluster.ts';
+import { toReadOnlyClient } from '@flotilla/compose/commands/session/read-only-cluster';
 import { recordCluster, releaseCluster } from './cluster-records.ts';
 
 /** The subcommands that can create containers or volumes. No other command starts the shared cluster. */

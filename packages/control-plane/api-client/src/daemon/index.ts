@@ -1,5 +1,17 @@
 /** What the daemons share that are clients of an API server: their flags, their client, and their health and metrics. */
-export { clientFlags, defaultIdentity, grpcEngineFlag, impersonationFlag, leaseDurationFlag, parseLeaseSeconds, requiredKubeconfig, startOwning, startWithClient, transportNamed, withCertificateRenewal } from './client.ts';
+export {
+  clientFlags,
+  defaultIdentity,
+  grpcEngineFlag,
+  impersonationFlag,
+  leaseDurationFlag,
+  parseLeaseSeconds,
+  requiredKubeconfig,
+  startOwning,
+  startWithClient,
+  transportNamed,
+  withCertificateRenewal,
+} from './client.ts';
 export { type ReplicaSettings, createReplication, replicaFlags } from './replication.ts';
 export { callObserver } from './call-observer.ts';
 export { metricsPorts } from './metrics-ports.ts';

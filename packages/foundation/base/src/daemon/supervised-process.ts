@@ -239,7 +239,8 @@ function spawnLogged({ command, args, env, logFile }: ProcessSpec): ChildProcess
 
 function openLog(logFile: string): number {
   // Recreate the log directory if it is missing, because users delete it to free disk space.
-  if (!existsSync(dirname(logFile)) && existsSync(dirname(dirname(logFile)))) mkdirSync(dirname(logFile), { recursive: true, mode: 0o700 });
+  if (!existsSync(dirname(logFile)) && existsSync(dirname(dirname(logFile))))
+    mkdirSync(dirname(logFile), { recursive: true, mode: 0o700 });
   return openSync(logFile, 'a', 0o600);
 }
 

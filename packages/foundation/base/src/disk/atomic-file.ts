@@ -3,7 +3,18 @@
  * old or the new content, never a partial write. If the write fails, the old file is kept and the temporary file is
  * removed. A symbolic link at the target or temporary path is never followed. The directory must already exist.
  */
-import { closeSync, fsync, fsyncSync, openSync, readFileSync, renameSync, rmSync, statSync, writeFile, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  fsync,
+  fsyncSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFile,
+  writeFileSync,
+} from 'node:fs';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
 import { syncDirectory } from './sync-directory.ts';

@@ -8,7 +8,12 @@ import { createManualClock, systemRandomness } from '@flotilla/base';
 import { until } from '../support/until.ts';
 import { createDirectory, describeFailure, override } from '../support/bench.ts';
 import t, { type Test } from 'tap';
-import { type ProcessEvent, type SupervisedProcessOptions, startSupervisedProcess, tellSupervisor } from '../../dist/daemon/supervised-process.js';
+import {
+  type ProcessEvent,
+  type SupervisedProcessOptions,
+  startSupervisedProcess,
+  tellSupervisor,
+} from '../../dist/daemon/supervised-process.js';
 
 const send = (message: unknown): string => `echo '${JSON.stringify(message)}' >&3;`;
 const ready = send({ type: 'ready' });

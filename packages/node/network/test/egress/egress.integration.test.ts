@@ -13,7 +13,14 @@ import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { type DialTarget, createManualClock, dialTcp, maxFileDescriptors } from '@flotilla/base';
 import { listChildProcesses, createSocketFactory, toolEnvironment } from '@flotilla/linux';
-import { createDirectory, createRecordingLogger, describeFailure, idleScript, override, startScript } from '@flotilla/base/test/support/bench';
+import {
+  createDirectory,
+  createRecordingLogger,
+  describeFailure,
+  idleScript,
+  override,
+  startScript,
+} from '@flotilla/base/test/support/bench';
 import { type EgressOptions, defaultEgressLimits, startEgress } from '@flotilla/network';
 import { startChild } from '../../dist/egress/child.js';
 import { startServer } from '../support/sockets.ts';

@@ -3,7 +3,12 @@ import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, wri
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { silentLogger } from '@flotilla/base';
-import { createDirectory, createFiles, createRecordingLogger, describeFailure } from '@flotilla/base/test/support/bench';
+import {
+  createDirectory,
+  createFiles,
+  createRecordingLogger,
+  describeFailure,
+} from '@flotilla/base/test/support/bench';
 import { cniConfigFile, openCni } from '@flotilla/network';
 
 void t.test('a CNI plugin type cannot refer to a program outside the plugin directories', async (t) => {

@@ -9,7 +9,12 @@ import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import type { TableKeeper } from '@flotilla/linux';
-import { createDirectory, createFiles, createRecordingLogger, describeFailure } from '@flotilla/base/test/support/bench';
+import {
+  createDirectory,
+  createFiles,
+  createRecordingLogger,
+  describeFailure,
+} from '@flotilla/base/test/support/bench';
 import { removeMachineNetwork, writeCniConfig } from '@flotilla/network';
 import { applyCorrections } from '../../dist/machine/kernel-network.js';
 import { followLinkChanges } from '../../dist/machine/link-changes.js';

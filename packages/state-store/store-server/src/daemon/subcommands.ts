@@ -2,7 +2,15 @@
  * Implements `flotilla store restore` and `flotilla store snapshot status`, which are modeled on `etcdutl`, and
  * `flotilla store convert` and `flotilla store recover`. Each function returns the text to print.
  */
-import { OperatingError, type OptionTable, createLogger, describeOptions, parseOptions, sizeText, textTable } from '@flotilla/base';
+import {
+  OperatingError,
+  type OptionTable,
+  createLogger,
+  describeOptions,
+  parseOptions,
+  sizeText,
+  textTable,
+} from '@flotilla/base';
 import { type SnapshotFileStatus, convertSnapshotForEtcd, snapshotStatus } from '../member/snapshot-file.ts';
 import { storeOptionTable } from '../config/option-table.ts';
 import { storeSettings } from '../config/options.ts';
