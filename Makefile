@@ -60,19 +60,20 @@ $(API)/gen/fields.js: $(INSTALLED) $(wildcard $(API)/scripts/*.js $(API)/facts/*
 	node $(API)/scripts/generate.js
 
 BUNDLE := packages/cli/dist/bundle
-# The inputs of the bundle. The simulator is not bundled, and the dashboard is bundled from its sources instead of
-# dist/.
-BUNDLED := $(filter-out %/simulator/dist %/dashboard/dist,$(PACKAGES:=/dist)) $(WIRE)/gen $(API)/gen $(PACKAGES:=/src) packages/cli/scripts $(MANIFESTS)
+# The inputs of the bundle.
+BUNDLED := $(WIRE)/gen $(API)/gen $(PACKAGES:=/src) packages/cli/scripts $(MANIFESTS)
 # Prints the first input that is newer than the given file of the bundle, or an error if that file is missing. Any
 # output means that the bundle must be rebuilt.
-newer = find $(BUNDLED) -path $(BUNDLE) -prune -o -type f -newer $(BUNDLE)/$(1) -print -quit 2>&1
+newer = find $(BUNDLED) -type f -newer $(BUNDLE)/$(1) -print -quit 2>&1
 
-# The build depends on the bundle because programs outside of `packages/` import `flotilla/store` as a user does, and
-# the type declarations of that module are in the bundle.
+TRANSPILE := node packages/cli/scripts/transpile.js
+
 build: bundle ## compile everything
-	$(TSC)
+	$(TRANSPILE) --tests
 
+# The bundle includes the type declarations, which only tsc can write.
 bundle: generated
+	$(TRANSPILE)
 	$(TSC) packages/cli
 	@[ -z "$$($(call newer,LICENSES.txt))" ] || { set -x; node packages/cli/scripts/bundle.js; }
 
@@ -103,8 +104,8 @@ runnable: $(or $(wildcard node_modules/.installed),node_modules/.installed-for-u
 	@[ -z "$$($(call newer,start.cjs))$$(find proto $(API)/facts -newer $(BUNDLE)/start.cjs 2>&1)" ] || { set -e; \
 	echo 'make: generating code from proto/ and from the Kubernetes API'; \
 	$(MAKE) --silent --jobs=2 INSTALLED=$< $(PROTO) $(API)/gen/fields.js; \
-	echo 'make: compiling the packages (`make build` also checks their types)'; \
-	node packages/cli/scripts/transpile.js; \
+	echo 'make: compiling the packages (`make check` checks their types)'; \
+	$(TRANSPILE); \
 	echo 'make: bundling the flotilla command'; \
 	node packages/cli/scripts/bundle.js --for-up; }
 
@@ -114,7 +115,8 @@ up: runnable ## start a three-node cluster on this machine, or the cluster in CO
 down: runnable ## stop a cluster that runs in the background
 	$(FLOTILLA) down --config $(CONFIG)
 
-check: build ## check types, lint rules, formatting, import rules, links and public names, and look for unused code
+check: build ## check the source's types, lint rules, formatting, import rules, links and public names, and look for unused code
+	$(TSC) packages/state-store/simulator packages/control-plane/dashboard tools bench
 	node_modules/.bin/oxlint -c .oxlintrc.json
 	node_modules/.bin/oxfmt --check
 	node_modules/.bin/knip
@@ -125,15 +127,14 @@ check: build ## check types, lint rules, formatting, import rules, links and pub
 	@! grep -rnE --include='*.ts' --include='*.tsx' '/\*\* (Of|What|Who|Whom|Whose|Told|By|Where) ' $(PACKAGES:=/src) $(wildcard $(PACKAGES:=/test)) test tools || \
 	{ echo 'make: begin these comments with their subject'; exit 1; }
 
-# Builds what `make test` needs, without a type check.
-testable: node_modules/.installed
-	@$(MAKE) --silent runnable
-	@node packages/cli/scripts/transpile.js --tests
+# Builds what a unit test needs. The runner makes `runnable` if it has other tests.
+testable: generated
+	@$(TRANSPILE) --tests
 
 # test/support/runner/suites.ts defines which test files each target runs.
 RUN := node dist-test/run.js
 
-test: $(if $(filter 1,$(COVERAGE)),build,testable) ## run all unit tests, and the core with real processes; needs no root and no other program (ONLY=raft, WATCH=1, COVERAGE=1)
+test: $(if $(filter 1,$(COVERAGE)),build,testable) ## run all unit tests, and the core with real processes; needs no root and no other program (ONLY=raft, ONLY=core, WATCH=1, COVERAGE=1)
 ifeq ($(WATCH),1)
 	@node dist-test/support/runner/watch.js
 else ifeq ($(COVERAGE),1)

@@ -1,5 +1,5 @@
 /**
- * Starts tap's test files in parallel, and adds up their results. It builds nothing. Usage:
+ * Starts tap's test files in parallel, and adds up their results. Usage:
  *
  *     node dist-test/run.js SUITE     a suite of `runner/suites.ts`, narrowed by ONLY
  *     node dist-test/run.js FILE…
@@ -22,7 +22,7 @@ import { runQueue } from './support/runner/queue.ts';
 import { type JobResult, formatFailure, formatFolder, formatSummary } from './support/runner/report.ts';
 import { runDirectory, runVariable } from './support/runner/run-directory.ts';
 import { runFile } from './support/runner/run-file.ts';
-import { allTestFiles, folderOf, root, selectFiles, sizeAndSeed, suites } from './support/runner/suites.ts';
+import { allTestFiles, folderOf, isUnitTest, root, selectFiles, sizeAndSeed, suites } from './support/runner/suites.ts';
 import { testEnvironment, useUsualDefaults, withStateHome } from './support/runner/test-environment.ts';
 import { toolsNeededBy } from './support/programs.ts';
 
@@ -72,8 +72,13 @@ const recorded = journal && replay(journal.entries);
 const SEED = recorded?.seed ?? newSeed;
 const jobs = chosenJobs.filter(({ name }) => recorded?.results.has(name) !== true);
 const files = [...new Set(jobs.flatMap((job) => job.files))];
+const hasBundle = !files.every(isUnitTest);
 const settings = `SIZE=${SIZE} SEED=${SEED}`;
-const environment = { ...testEnvironment({ SIZE, SEED }), [runVariable]: runDirectory() };
+const environment = {
+  ...testEnvironment({ SIZE, SEED }),
+  [runVariable]: runDirectory(),
+  TEST_HAS_BUNDLE: hasBundle ? '1' : '',
+};
 /** The timeout only ends a process that hangs, so it is far above the time of any test on a busy machine. */
 const timeoutSeconds = Number(TAP_TIMEOUT || (SIZE === 'full' ? 7200 : 1200)) || Infinity;
 const interruption = new AbortController();
@@ -112,6 +117,12 @@ async function runJob({ name, files, part }: Job): Promise<void> {
   if (ended.length === jobs.filter(isInFolder).length) process.stdout.write(formatFolder(folderOf(name), ended));
 }
 
+if (
+  suite === 'short' &&
+  hasBundle &&
+  spawnSync('make', ['--silent', 'runnable'], { cwd: root, stdio: 'inherit' }).status !== 0
+)
+  refuse('the flotilla command could not be built');
 if (recorded) console.log(`recording in .test-long/, which has ${recorded.results.size} results already`);
 console.log(`running ${files.length} test files on Node ${process.versions.node} with ${settings}`);
 if (suite === 'full') installTools(toolsNeededBy(files));

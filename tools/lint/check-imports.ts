@@ -71,11 +71,11 @@ type Graph = Map<string, Map<string, string>>;
 /**
  * Builds the import graph between the folders of a package. An import becomes an edge at the directory level where the
  * two paths diverge. The nodes of a level are its subfolders (`a/b/`, with everything below them) and its own files
- * taken together (`a/*`). The package's index.ts is exempt.
+ * taken together (`a/*`). The package's index.ts and main.ts are exempt.
  */
 function folderGraph(name: string): Graph {
   const graph: Graph = new Map();
-  for (const file of sourcesOf(name).filter((source) => source !== 'index.ts')) {
+  for (const file of sourcesOf(name).filter((source) => !['index.ts', 'main.ts'].includes(source))) {
     for (const [, specifier = ''] of readFileSync(`${sourceDirectory(name)}/${file}`, 'utf8').matchAll(
       relativeImports,
     )) {

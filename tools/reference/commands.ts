@@ -1,16 +1,17 @@
 /** Generates the reference pages for the commands from the declarations with which `flotilla` parses its arguments. */
 import type { OptionTable } from '@flotilla/base';
-import { daemons } from '@flotilla/base/daemon';
-import { envtest } from '@flotilla/sdk/envtest';
+import { commandTable } from '../../packages/cli/dist/command-table.js';
 import { subcommands as storeSubcommands } from '../../packages/state-store/store-server/dist/daemon/subcommands.js';
 import { createProgram } from '../../packages/cli/dist/program.js';
 import { environmentName } from '../../packages/foundation/base/dist/config/options.js';
 import { code, defaultSentence, listItem, page, sentence } from './markdown.ts';
+import { daemon as envtest } from '@flotilla/sdk/envtest';
 
-export type Command = ReturnType<typeof createProgram>;
+export type Command = Awaited<ReturnType<typeof createProgram>>;
 
-/** Returns the tree of all commands. The commands can be inspected, but not run. */
-export const inspectProgram = (): Command => createProgram({ screen: {}, env: {} } as never);
+/** The tree of all commands. The commands can be inspected, but not run. */
+export const program = await createProgram({ screen: {}, env: {} } as never);
+const daemons = commandTable.filter(({ group }) => group === 'components');
 
 export const fullName = (command: Command): string =>
   command.parent ? `${fullName(command.parent)} ${command.name()}` : command.name();
@@ -26,7 +27,7 @@ export function helpText(command: Command): string {
 const visibleSubcommands = (command: Command): readonly Command[] =>
   command.commands.filter((one) => command.createHelp().visibleCommands(command).includes(one));
 
-const isDaemon = (command: Command): boolean => daemons.some(({ kind }) => fullName(command) === `flotilla ${kind}`);
+const isDaemon = (command: Command): boolean => daemons.some(({ name }) => fullName(command) === `flotilla ${name}`);
 
 function commandLink(command: Command): string {
   const target = `${isDaemon(command) ? 'components.md' : ''}#${fullName(command).replaceAll(' ', '-')}`;
@@ -57,7 +58,7 @@ function commandBlocks(command: Command, heading: string): readonly string[] {
 }
 
 export function commandsPage(): string {
-  const commands = visibleSubcommands(inspectProgram());
+  const commands = visibleSubcommands(program);
   const groups = [...new Set(commands.map((command) => command.helpGroup()))];
   return page('Commands', [
     `This page lists every \`flotilla\` command with its flags. Every command also accepts \`-h\` or \`--help\`, which prints the
@@ -87,10 +88,11 @@ interface TableCommand {
  * of its other commands.
  */
 export async function loadComponentCommands(): Promise<readonly TableCommand[]> {
-  const components = daemons.map(async ({ kind, summary, load }) => ({
-    usage: `flotilla ${kind}`,
+  const components = daemons.map(async ({ name, summary, loadProgram }) => ({
+    usage: `flotilla ${name}`,
     summary,
-    ...(await load()),
+    flags: {},
+    ...(await loadProgram?.())?.daemon,
   }));
   return [
     ...(await Promise.all(components)),

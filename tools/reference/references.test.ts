@@ -8,7 +8,7 @@ import { describeOptions } from '@flotilla/base';
 import { boolean, integer, list, mapping, withDefault } from '@flotilla/base/schema';
 import t from 'tap';
 import { matchesShownOutput, readTutorial, tutorialsDirectory } from '#e2e/tutorials/pages.js';
-import { type Command, fullName, helpText, inspectProgram, loadComponentCommands } from './commands.ts';
+import { type Command, fullName, helpText, loadComponentCommands, program } from './commands.ts';
 import { keyItems } from './configs.ts';
 import { generatePages, referenceDirectory } from './pages.ts';
 import { schemaKeys } from './schema-keys.ts';
@@ -30,7 +30,7 @@ t.test(
   async (t) => {
     const below = (command: Command): readonly Command[] => command.commands.flatMap((one) => [one, ...below(one)]);
     const helps = [
-      ...below(inspectProgram()).map((command) => [fullName(command), helpText(command)] as const),
+      ...below(program).map((command) => [fullName(command), helpText(command)] as const),
       ...(await loadComponentCommands()).map(({ usage, flags }) => [usage, describeOptions(flags)] as const),
     ];
     const sections = (committedPage('commands.md') + committedPage('components.md')).split(/^#+ /m);
@@ -80,7 +80,6 @@ function unknownWords(command: Command, words: readonly string[]): readonly stri
 }
 
 t.test('every flotilla command and flag in the tutorials exists', async (t) => {
-  const program = inspectProgram();
   t.strictSame(unknownWords(program, ['image', 'bake']), ['bake']);
   t.strictSame(unknownWords(program, ['up', '--detach', '--fast']), ['--fast']);
   for (const page of readdirSync(tutorialsDirectory)) {

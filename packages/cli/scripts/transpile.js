@@ -1,9 +1,8 @@
 /**
- * Compiles the changed sources without type checking, for `make up` and `make test`. This takes seconds, whereas
- * `tsc -b` takes minutes. With `--tests`, it also compiles the tests. `make build` compiles the same files again, with
- * type checking.
+ * Compiles the changed sources to JavaScript, without checking their types. `tsc` writes only declarations. With
+ * `--tests`, it also compiles the tests, the tools and the benchmarks.
  */
-import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, relative } from 'node:path';
 import { transform } from 'esbuild';
 import { root, workspaces } from './workspaces.js';
@@ -39,16 +38,17 @@ async function transpileFolder({ from, to }) {
     .filter((file) => /(?<![.]d)[.]c?tsx?$/.test(file) && !basename(file).startsWith('.'))
     .map((file) => ({ source: `${from}/${file}`, output: `${to}/${file.replace(/tsx?$/, 'js')}` }))
     .filter(({ source, output }) => modifiedMs(source) > modifiedMs(output));
-  // Delete tsc's incremental build record. Otherwise tsc would treat the files that esbuild writes here as its own
-  // up-to-date output.
-  if (changed.length > 0) rmSync(`${to}/.tsbuildinfo`, { force: true });
   await Promise.all(changed.map(({ source, output }) => transpileFile(source, output)));
 }
 
 const packages = [...workspaces.values()].map((directory) => `${root}${directory}/`);
-const tested = process.argv.includes('--tests') ? [root, ...packages] : [];
+const tests = [
+  ...[root, ...packages].map((directory) => ({ from: `${directory}test`, to: `${directory}dist-test` })),
+  { from: `${root}tools`, to: `${root}dist-tools` },
+  { from: `${root}bench`, to: `${root}bench/dist` },
+];
 const folders = [
   ...packages.map((directory) => ({ from: `${directory}src`, to: `${directory}dist` })),
-  ...tested.map((directory) => ({ from: `${directory}test`, to: `${directory}dist-test` })),
+  ...(process.argv.includes('--tests') ? tests : []),
 ];
 await Promise.all(folders.map(transpileFolder));

@@ -9,7 +9,7 @@ import fc from 'fast-check';
 import t from 'tap';
 import { parse, parseAllDocuments } from 'yaml';
 import { formatRows } from '../dist/terminal/row-format.js';
-import { jsonText, printableLines, textTable } from '../../foundation/base/dist/text-table.js';
+import { jsonText, printableLines, textTable } from '@flotilla/base';
 import { serveApi } from './support/api.ts';
 import { write } from './support/home.ts';
 

@@ -16,7 +16,12 @@ async function expectCodes(t: Test, cases: Readonly<Record<string, readonly stri
   const { signal } = new AbortController();
   for (const [code, lines] of Object.entries(cases)) {
     for (const line of lines) {
-      const program = createProgram({ screen, env: process.env, signal, claimSecondInterrupt: () => signal } as never);
+      const program = await createProgram({
+        screen,
+        env: process.env,
+        signal,
+        claimSecondInterrupt: () => signal,
+      } as never);
       const running = withStreams({ stderr: '' }, input, () => program.parseAsync(line.split(' '), { from: 'user' }));
       t.equal(await running.then(() => 'no error', errorCodeOf), code, line);
     }

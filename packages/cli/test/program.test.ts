@@ -4,7 +4,6 @@
  */
 import { failure, flotilla, output } from './support/flotilla.ts';
 import { readFileSync } from 'node:fs';
-import { daemons } from '@flotilla/base/daemon';
 import { type Command, CommanderError } from 'commander';
 import t from 'tap';
 import { withHelpFlagLast } from '../dist/help-requests.js';
@@ -21,7 +20,7 @@ function commandsBelow(parent: Command, path = ''): readonly (readonly [string, 
     ...commandsBelow(command, `${path}${command.name()} `),
   ]);
 }
-const program = createProgram({ screen: {}, env: {} } as never);
+const program = await createProgram({ screen: {}, env: {} } as never);
 const commands = new Map(commandsBelow(program));
 const hidden = ['__complete'];
 
@@ -54,7 +53,7 @@ void t.test('flotilla help --all groups all commands under headings by purpose',
       'init join check-config resume stop-pods leave token backup restore recover snapshot',
     'Any cluster:':
       'status endpoints node addons get top apply delete url logs dashboard why simulate image docker-env compose clusters',
-    'Single components:': daemons.map(({ kind }) => kind).join(' '),
+    'Single components:': 'store apiserver scheduler controllers dns kubelet proxy nodes ingress',
     'Other commands:': 'certs completion envtest example version help',
   });
   t.hasStrict(sectionsIn(await output('clusters --help')), {
@@ -326,7 +325,7 @@ void t.test('flotilla __complete completes commands, flags, flag values and clus
 });
 
 void t.test('no flotilla flag silently discards its first value when it is given twice', async (t) => {
-  const unparsed = commandsBelow(createProgram({ screen: {}, env: {} } as never));
+  const unparsed = commandsBelow(await createProgram({ screen: {}, env: {} } as never));
   const dropping = unparsed.flatMap(([name, command]) =>
     command.options.flatMap((option) => {
       if (!option.required) return [];
@@ -357,8 +356,8 @@ void t.test('no flotilla flag silently discards its first value when it is given
 });
 
 void t.test('flags are parsed into lists, numbers and the settings that their Docker spellings imply', async (t) => {
-  const parse = (name: string, flags: string) => {
-    const command = new Map(commandsBelow(createProgram({ screen: {}, env: {} } as never))).get(name) as Command;
+  const parse = async (name: string, flags: string) => {
+    const command = new Map(commandsBelow(await createProgram({ screen: {}, env: {} } as never))).get(name) as Command;
     command.configureOutput({ writeErr: () => undefined }).parseOptions(flags.split(' '));
     return command.opts();
   };
@@ -370,12 +369,12 @@ void t.test('flags are parsed into lists, numbers and the settings that their Do
     ['compose run', '-v a:/a --volumes b:/b --no-TTY', { volume: ['a:/a', 'b:/b'], tty: false }],
     ['compose exec', '--tty=false --index 123', { tty: false, index: 123 }],
   ] as const)
-    t.hasStrict(parse(name, flags), expected, flags);
+    t.hasStrict(await parse(name, flags), expected, flags);
   for (const [name, flag, ...values] of [
     ['files rm', '--from', '0', '-1', '1x'],
     ['chaos', '--seed', '4294967296', '-1', '1.5'],
     ['compose stop', '-t', '10000001', '-5s'],
     ['status', '--timeout', '0'],
   ] as const)
-    for (const value of values) t.throws(() => parse(name, `${flag} ${value}`), /is invalid\. Give /, value);
+    for (const value of values) await t.rejects(parse(name, `${flag} ${value}`), /is invalid\. Give /, value);
 });

@@ -5,6 +5,7 @@
  */
 import fs from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import vm from 'node:vm';
 
 export interface Mutation {
   /** The code to find, as the source of a regular expression. It must match the bundled and minified code. */
@@ -15,12 +16,12 @@ export interface Mutation {
 /**
  * Returns the environment variables that make a process and its children load the mutated code. The compile cache is
  * disabled, so that the mutated code is not reused by other processes.
- * @throws Error if the API server's script no longer contains the code to find
+ * @throws Error if the bundle no longer contains the code to find
  */
 export function mutatedEnvironment(mutation: Mutation): NodeJS.ProcessEnv {
-  const script = new URL('../../../packages/cli/dist/bundle/apiserver-process.cjs', import.meta.url);
+  const script = new URL('../../../packages/cli/dist/bundle/programs.chunks', import.meta.url);
   if (!new RegExp(mutation.find).test(fs.readFileSync(script, 'utf8')))
-    throw new Error(`the API server's script does not match /${mutation.find}/: adapt the mutation to the new code`);
+    throw new Error(`the bundle does not match /${mutation.find}/: adapt the mutation to the new code`);
   const options = `--import=${fileURLToPath(import.meta.url)}`;
   return {
     NODE_OPTIONS: options,
@@ -34,11 +35,12 @@ const given = process.env['MUTATION'];
 if (given !== undefined) mutateScripts(JSON.parse(given) as Mutation);
 
 function mutateScripts({ find, replace }: Mutation): void {
-  const { readFileSync } = fs;
-  const mutated = (...args: Parameters<typeof readFileSync>): string | Buffer => {
-    const read = readFileSync(...args);
-    const isScript = typeof read === 'string' && String(args[0]).endsWith('-process.cjs');
-    return isScript ? read.replace(new RegExp(find), () => replace) : read;
+  vm.Script = class extends vm.Script {
+    constructor(source: string, options?: vm.ScriptOptions) {
+      super(
+        source.replace(new RegExp(find), () => replace),
+        options,
+      );
+    }
   };
-  fs.readFileSync = mutated as typeof readFileSync;
 }

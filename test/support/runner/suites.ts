@@ -57,6 +57,9 @@ export function allTestFiles(): readonly string[] {
     .toSorted();
 }
 
+/** What `ONLY=core` stands for: the store, the API server, the scheduler and the controllers, and their foundation. */
+const coreGroups = ['packages/foundation/', 'packages/state-store/', 'packages/control-plane/'];
+
 /**
  * Returns the test files of `suite`. If `only` is given, returns only the paths that contain one of its words, which
  * are separated by spaces or commas.
@@ -67,7 +70,7 @@ export function selectFiles(
   { suite, only = '' }: { readonly suite: Suite; readonly only?: string | undefined },
 ): readonly string[] {
   const inSuite = files.filter(membership[suite]);
-  const parts = splitWords(only);
+  const parts = splitWords(only).flatMap((word) => (word === 'core' ? coreGroups : word));
   const unmatched = parts.find((part) => !inSuite.some((file) => file.includes(part)));
   if (unmatched !== undefined) {
     const hint = files.some((file) => file.includes(unmatched)) ? '. To run such files, use make test-all' : '';

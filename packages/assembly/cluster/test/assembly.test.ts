@@ -12,7 +12,7 @@ import { until } from '@flotilla/base/test/support/until';
 import { createDirectory, createRecordingLogger, describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { assembleCluster } from '../dist/assembly/assemble.js';
-import { daemonOptions, daemons, parseLogLevel, startSupervisedProcess } from '@flotilla/base/daemon';
+import { daemonOptions, parseLogLevel, startSupervisedProcess } from '@flotilla/base/daemon';
 import { ephemeralSpec } from '../dist/assembly/ephemeral-cluster.js';
 import { type Component, type Started, adminApi } from '../dist/manager/component.js';
 import type { CatalogEntry } from '../dist/plan/catalog.js';
@@ -74,7 +74,7 @@ void t.test(
               shared: { admin },
             };
           },
-          { summary: 'a daemon' },
+          { isDaemon: true },
         ),
         part(
           'client',
@@ -127,14 +127,14 @@ void t.test(
   async (t) => {
     const refuse = () => Promise.reject(new OperatingError('PORT', 'in use'));
     t.equal(
-      await describeFailure(assemble([part('a', refuse, { summary: 'a' })]).assembly.ready()),
+      await describeFailure(assemble([part('a', refuse, { isDaemon: true })]).assembly.ready()),
       'COMPONENT_FAILED: a: in use',
     );
     t.equal(await describeFailure(assemble([part('a', refuse)]).assembly.ready()), 'PORT: in use');
     const [start, steps] = [deferred(), [] as string[]];
     const { assembly, clock, events } = assemble([
       part('slow', () => start.promise.then(() => ({ close: () => Promise.resolve(void steps.push('closed')) })), {
-        summary: 'a',
+        isDaemon: true,
       }),
     ]);
     void assembly.close().then(() => steps.push('given up'));
@@ -236,7 +236,6 @@ void t.test(
     t.throws(() => adminApi(componentContext()), {
       message: "the administrator's client is missing: the component must wait for its provider",
     });
-    t.equal(daemons.length, 9);
   },
 );
 

@@ -7,7 +7,7 @@ import { until } from '@flotilla/base/test/support/until';
 import { createDirectory, createRecordingLogger, describeFailure } from '@flotilla/base/test/support/bench';
 import { createVolumeCluster } from '@flotilla/volumes/test/support/volume-cluster';
 import t, { type Test } from 'tap';
-import { serveShutdown } from '../../../node/kubelet/dist/daemon/shutdown.js';
+import { serveShutdown } from '@flotilla/kubelet/daemon';
 import { drainNode, findNode, removeNode, whyNotReady } from '../dist/node-lifecycle/index.js';
 import { nodeDirectories, openPodShutdown } from '../dist/node-lifecycle/pod-shutdown.js';
 import { stateDirectoryAt } from '../dist/state/state-directory.js';

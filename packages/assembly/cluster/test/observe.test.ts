@@ -1,12 +1,11 @@
 /** Tests how commands observe a cluster and wait for it. */
 import { once } from 'node:events';
-import { createMemoryServer } from '@flotilla/api-client';
+import { createMemoryServer, waitForControllers } from '@flotilla/api-client';
 import { apiError } from '@flotilla/api-client/test/support/objects';
 import { createManualClock, sleep } from '@flotilla/base';
 import { describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import type { AdminClients } from '../dist/manager/component.js';
-import { waitForControllers } from '../../../control-plane/api-client/dist/wait-for-controllers.js';
 import { followElections, observeCluster, readElections } from '../dist/observe/index.js';
 import { serveHttp } from './support/bench.ts';
 

@@ -14,7 +14,7 @@ const specs = {
 };
 const load = () => Promise.resolve({ start: () => Promise.resolve({}) });
 const job = (kind: string): CatalogEntry => ({ kind, load, plan: () => [{ options: {} }] });
-const daemon = (kind: string): CatalogEntry => ({ ...job(kind), summary: `run ${kind}` });
+const daemon = (kind: string): CatalogEntry => ({ ...job(kind), isDaemon: true });
 const supervised = (processes: Supervision['processes']): ClusterSpec => ({
   ...specs.startCluster,
   supervision: { processes, restart: true, logFiles: true },

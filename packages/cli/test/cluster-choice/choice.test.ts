@@ -8,7 +8,6 @@ import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { systemClock, shellWord } from '@flotilla/base';
 import { lockCluster } from '@flotilla/local-cluster';
-import { Command } from 'commander';
 import t from 'tap';
 import type { ProgramContext } from '../../dist/terminal/context.js';
 import { createFastClock } from '../support/clock.ts';
@@ -17,8 +16,7 @@ import { emptyHome, home, project, write } from '../support/home.ts';
 
 const choice = await import('../../dist/cluster-choice/choose-cluster.js');
 const { pathWord } = await import('../../dist/cluster-choice/hints.js');
-const { withChoice } = await import('../../dist/cluster-choice/cluster-flags.js');
-const { addWaitsForStart } = await import('../../dist/local-cluster/turns.js');
+const { createProgram } = await import('../../dist/program.js');
 const { runDown } = await import('../../dist/local-cluster/down.js');
 
 t.afterEach(emptyHome);
@@ -395,24 +393,23 @@ void t.test(
      * waits.
      */
     const waitsFor = async (line: string, env: Record<string, string>): Promise<boolean> => {
-      const program = new Command();
-      for (const command of [
-        withChoice(program.command('get')).option('--kubeconfig <file>'),
-        withChoice(program.command('destroy')),
-      ])
-        command.action(() => undefined);
       const waiting = new AbortController();
       const show = () => (waiting.abort(), () => undefined);
-      addWaitsForStart(program, { env, signal: waiting.signal, waits: { show } } as unknown as ProgramContext);
+      const program = await createProgram({
+        env,
+        signal: waiting.signal,
+        waits: { show },
+      } as unknown as ProgramContext);
+      for (const command of program.commands) command.action(() => undefined);
       await Promise.allSettled([program.parseAsync(line.split(' '), { from: 'user' })]);
       return waiting.signal.aborted;
     };
     const cases = [
-      ['get', {}, true],
-      ['get', { KUBECONFIG: remote }, false],
-      ['get', { KUBECONFIG: state.kubeconfig }, true],
-      ['get --cluster a', { KUBECONFIG: remote }, true],
-      [`get --kubeconfig ${remote}`, {}, false],
+      ['get po', {}, true],
+      ['get po', { KUBECONFIG: remote }, false],
+      ['get po', { KUBECONFIG: state.kubeconfig }, true],
+      ['get po --cluster a', { KUBECONFIG: remote }, true],
+      [`get po --kubeconfig ${remote}`, {}, false],
       ['destroy', { KUBECONFIG: remote }, true],
     ] as const;
     for (const [line, env, expected] of cases)

@@ -109,7 +109,7 @@ void t.test('--dry-run refuses the commands and flags that have no preview', asy
 });
 
 void t.test('code that ignores --dry-run can neither write to the API nor connect to a container', async (t) => {
-  const { withSession } = await import('@flotilla/compose/commands/session/session');
+  const { withSession } = await import('../../dist/compose/session/open-session.js');
   const { api } = await serveProject(t, { web: {} });
   await api.put(pod('a'));
   const [at, { env }] = [{ namespace: 'default', name: 'a' }, process];
@@ -120,12 +120,15 @@ void t.test('code that ignores --dry-run can neither write to the API nor connec
     flags: { env, stateDir: '.flotilla', kubeconfig: api.kubeconfig },
     isDryRun: true,
   };
-  await withSession({ ...context, clusterRequest, env, services: [], projectFlags: {} }, async (session) => {
-    const [resource, refusal] = [session.api.resource(pods), { code: 'COMPOSE_UNSUPPORTED' }];
-    const object = await resource.get(at);
-    for (const verb of ['create', 'update', 'apply'] as const) await t.rejects(resource[verb](object), refusal);
-    await t.rejects(resource.delete(at), refusal);
-    t.throws(() => session.access.server, refusal);
-  });
+  await withSession(
+    { ...context, clusterRequest, env, services: [], confirm: async () => false, projectFlags: {} },
+    async (session) => {
+      const [resource, refusal] = [session.api.resource(pods), { code: 'COMPOSE_UNSUPPORTED' }];
+      const object = await resource.get(at);
+      for (const verb of ['create', 'update', 'apply'] as const) await t.rejects(resource[verb](object), refusal);
+      await t.rejects(resource.delete(at), refusal);
+      t.throws(() => session.access.server, refusal);
+    },
+  );
   t.equal(await output('compose --dry-run ps'), await output('compose ps'));
 });

@@ -4,7 +4,7 @@ import { failure, flotilla, output, rows, start } from '../support/flotilla.ts';
 import { readFileSync } from 'node:fs';
 import { pods } from '@flotilla/api';
 import t from 'tap';
-import { withDockerSyntax } from '../../dist/compose/command-line/docker-syntax.js';
+import { rewriteArguments } from '../../dist/compose/command-line/docker-syntax.js';
 import { createProgram } from '../../dist/program.js';
 import { type TestApi, buildListObject } from '../support/api.ts';
 import { useOwnImageStore } from '../support/clusters.ts';
@@ -23,7 +23,9 @@ async function startWatching({ requests }: TestApi, line: string) {
 }
 
 void t.test("each command and flag of Docker Compose's help is defined, or is refused with a reason", async (t) => {
-  const group = createProgram({ screen: {}, env: {} } as never).commands.find((one) => one.name() === 'compose');
+  const group = (await createProgram({ screen: {}, env: {} } as never)).commands.find(
+    (one) => one.name() === 'compose',
+  );
   // In this list, a flag that takes a value ends with `=`. A conformance test compares it with the real program.
   const list = readFileSync(new URL('../../test/compose/docker-flags.txt', import.meta.url), 'utf8');
   for (const line of list.trim().split('\n')) {
@@ -39,7 +41,7 @@ void t.test("each command and flag of Docker Compose's help is defined, or is re
 });
 
 void t.test("Docker's spellings of flags are rewritten, but not values or a container's command", async (t) => {
-  const program = createProgram({ screen: {}, env: {} } as never);
+  const program = await createProgram({ screen: {}, env: {} } as never);
   const cases = {
     '-f=a.yaml down -t=0 -v=false': '-f a.yaml down -t 0',
     'up web --build=true --menu=false --typo=false': 'up web --build --typo=false',
@@ -49,7 +51,7 @@ void t.test("Docker's spellings of flags are rewritten, but not values or a cont
     '-p run logs a -n=3': '-p run logs a -n 3',
   };
   for (const [line, expected] of Object.entries(cases))
-    t.equal(withDockerSyntax(program, ['compose', ...line.split(' ')]).join(' '), `compose ${expected}`);
+    t.equal(rewriteArguments(program, ['compose', ...line.split(' ')]).join(' '), `compose ${expected}`);
 });
 
 void t.test('compose version needs neither a project nor a cluster', async (t) => {

@@ -22,6 +22,7 @@ async function transfer(command: typeof pullHere | typeof push, web: object, fla
   const images = { pull: send, push: send, idOf: async (image: string) => (image === 'absent:1' ? undefined : 'id') };
   const invocation = {
     projectFlags: {},
+    confirm: async () => false,
     services: ['web'],
     env: {},
     report,

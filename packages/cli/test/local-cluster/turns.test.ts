@@ -6,14 +6,13 @@ import { systemClock } from '@flotilla/base';
 import { shippedConfig } from '@flotilla/cluster';
 import { override } from '@flotilla/base/test/support/bench';
 import { findLockHolders, lockCluster, sharedClusterBase } from '@flotilla/local-cluster';
-import { Command } from 'commander';
 import t from 'tap';
 import { addCluster, markUp } from '../support/clusters.ts';
 import { emptyHome, home, write } from '../support/home.ts';
 
-const { withChoice } = await import('../../dist/cluster-choice/cluster-flags.js');
+const { createProgram } = await import('../../dist/program.js');
 const { digestConfig, toStartRequest } = await import('../../dist/local-cluster/request.js');
-const { addWaitsForStart, lockForStart, waitUntilStarted } = await import('../../dist/local-cluster/turns.js');
+const { lockForStart, waitUntilStarted } = await import('../../dist/local-cluster/turns.js');
 
 t.afterEach(emptyHome);
 
@@ -31,12 +30,9 @@ function createImpatientContext() {
 }
 
 async function waitsForStart(line: string): Promise<boolean> {
-  const program = new Command();
-  for (const parent of [program, program.command('compose')])
-    for (const name of ['up', 'status', 'list', 'down']) withChoice(parent.command(name)).action(() => undefined);
-  program.command('version').action(() => undefined);
   const { shown, context } = createImpatientContext();
-  addWaitsForStart(program, context);
+  const program = await createProgram(context);
+  for (const command of program.commands.flatMap((one) => [one, ...one.commands])) command.action(() => undefined);
   await program.parseAsync(line.split(' '), { from: 'user' }).catch((error: unknown) => {
     if (shown.length === 0) throw error;
   });
@@ -47,7 +43,7 @@ void t.test('up, status and list do not wait for a start, but subcommands with t
   t.teardown((await lockCluster(addCluster('a'), 'up', locking)).release);
   t.teardown((await lockCluster(addCluster('b'), 'destroy', locking)).release);
   t.teardown((await lockCluster(addCluster('c', `${home}/plain`), 'up', locking)).release);
-  const waiting = ['down', 'compose up', 'compose status', 'compose list', `down --state-dir ${home}/plain`];
+  const waiting = ['down', 'compose up', 'volume list', `down --state-dir ${home}/plain`];
   for (const line of waiting) t.equal(await waitsForStart(line), true, line);
   const others = ['up', 'status', 'list', 'version', 'down --cluster b', `down --state-dir ${home}/bin/.flotilla`];
   for (const line of others) t.equal(await waitsForStart(line), false, line);

@@ -76,7 +76,7 @@ void t.test('only commands that never wait, or that run until they are stopped, 
     if (command.commands.length > 0) return command.commands.flatMap((one) => lacking(one, `${path} ${one.name()}`));
     return command.options.some(({ long }) => long === '--timeout') ? [] : [path.trim()];
   };
-  const paths = lacking(createProgram({ screen: {}, env: {} } as never), '');
+  const paths = lacking(await createProgram({ screen: {}, env: {} } as never), '');
   t.strictSame(
     paths.filter((path) =>
       /^(up|down|destroy|init|join|leave|restore|recover|node|token|backup|volume|image|addons|apply|delete|status)\b/.test(

@@ -6,10 +6,10 @@ import { until } from '@flotilla/base/test/support/until';
 import { createDirectory, override } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { openAdminClients } from '../../dist/components/admin.js';
-import { startWithClient } from '../../../../control-plane/api-client/dist/daemon/client.js';
+import { startWithClient } from '@flotilla/api-client/daemon';
 import { withOwnServer } from '../../dist/programs/own-server.js';
 import { openNodeClient } from '../../../../node/kubelet/dist/daemon/client.js';
-import { kubelet } from '../../dist/programs/kubelet.js';
+import { daemon as kubelet } from '../../dist/programs/kubelet.js';
 import { daemonOptions, selfSignedCertificate } from '@flotilla/base/daemon';
 import { serveHttp } from '../support/bench.ts';
 

@@ -9,6 +9,7 @@ import { defaultConfiguration } from '@flotilla/scheduler';
 import type { PolicyReport } from '@flotilla/network';
 import t from 'tap';
 import { createRecorder, hasFields, importWithFakes, refuse } from '../support/fakes.ts';
+import type * as Controllers from '@flotilla/controllers/main';
 
 /** Returns a recorder with fakes for a daemon's API client, its monitoring and its probes of other nodes. */
 function createBench() {
@@ -31,15 +32,18 @@ const identity = `${hostname()}_${process.pid}`;
 
 void t.test("a controller manager's flags choose its credentials, load balancers and volumes", async (t) => {
   const { fakes, starts, start, options, invoke, election, record, calls } = createBench();
-  const { controllers } = await importWithFakes('components/control-plane/controllers.js', {
-    ...fakes,
-    startControllers: starts('manager', { isLeader: true, readiness: () => 'checks' }),
-    readFlag: (flags: Record<string, unknown>, name: string) => flags[name],
-    createServiceAccountClient: (access: object) => access,
-    nodePortsCloud: (...args: unknown[]) => ['nodes', ...args],
-    localCloud: (...args: unknown[]) => ['local', ...args],
-    moveToTrash: record('trash'),
-  });
+  const { createControllersDaemon } = await importWithFakes<typeof Controllers>(
+    '../../../control-plane/controllers/dist/main.js',
+    {
+      ...fakes,
+      startControllers: starts('manager', { isLeader: true, readiness: () => 'checks' }),
+      readFlag: (flags: Record<string, unknown>, name: string) => flags[name],
+      createServiceAccountClient: (access: object) => access,
+      nodePortsCloud: (...args: unknown[]) => ['nodes', ...args],
+      localCloud: (...args: unknown[]) => ['local', ...args],
+    },
+  );
+  const controllers = createControllersDaemon({ trashVolume: record('trash', Promise.resolve()) as never });
   const signer = (name: string) => `--${name}-cert-file=c --${name}-key-file=k`;
   for (const [line, expected] of [
     ['', { identity, clientAs: undefined, cloud: undefined, localVolumes: undefined }],
@@ -69,7 +73,10 @@ void t.test("a scheduler's flags override the kubeconfig and the election of its
   const { fakes, starts, start, options, election } = createBench();
   const file = { kubeconfig: 'configured', election: 'own' };
   const own = { startScheduler: starts('scheduler', { isLeader: true }), readConfiguration: () => file };
-  const { scheduler } = await importWithFakes('components/control-plane/scheduler.js', { ...fakes, ...own });
+  const { daemon: scheduler } = await importWithFakes('../../../control-plane/scheduler/dist/main.js', {
+    ...fakes,
+    ...own,
+  });
   for (const [line, kubeconfig, configuration, name] of [
     ['--config=c', 'configured', file, 'own'],
     ['--config=c --kubeconfig=k --leader-elect=false', 'k', { ...file, election: undefined }, 'own'],
@@ -89,7 +96,10 @@ void t.test('a store member warns about settings that it ignores, and allows par
     listenForPartitions: opens('partitions', { isCutOff: 'cut' }),
   };
   const run = async (line: string, env = {}, startStore: unknown = starts('member')) => {
-    const { store } = await importWithFakes('components/control-plane/store.js', { ...fakes, startStore });
+    const { store } = await importWithFakes('../../../state-store/store-server/dist/daemon/daemon.js', {
+      ...fakes,
+      startStore,
+    });
     await (await start(store, line, env)).close();
     return [options('member')['isCutOff'], closed.splice(0).join(' '), ...logger.take()];
   };
@@ -111,7 +121,7 @@ void t.test('a store member warns about settings that it ignores, and allows par
 void t.test('a DNS server excludes its own address from the upstream servers only if it uses port 53', async (t) => {
   const { fakes, starts, record, start, options } = createBench();
   const own = { startDns: starts('dns', { synced: Promise.resolve() }), hostResolver: record('resolver') };
-  const { dns } = await importWithFakes('components/node/dns.js', { ...fakes, ...own });
+  const { daemon: dns } = await importWithFakes('../../../node/dns/dist/main.js', { ...fakes, ...own });
   for (const [port, ownAddress] of [[53, '127.0.0.1'], [5353]]) {
     await start(dns, `--port=${port} --resolv-conf=r --hosts-file=h`);
     t.strictSame(options('resolver'), { resolvConf: 'r', hostsFile: 'h', ownAddress });
@@ -123,7 +133,11 @@ void t.test('a proxy honors its flags, and reports problems on its Node only in 
   const { fakes, withSuspects, starts, opens, start, options, invoke, closed } = createBench();
   const own = { withSuspects, hostname: () => 'Host', startNetworkReport: opens('report', { set: 'set' }) };
   const run = async (line: string, startProxy: unknown = starts('proxy', { synced: Promise.resolve() })) => {
-    const { proxy } = await importWithFakes('components/node/proxy.js', { ...fakes, ...own, startProxy });
+    const { daemon: proxy } = await importWithFakes('../../../node/proxy/dist/main.js', {
+      ...fakes,
+      ...own,
+      startProxy,
+    });
     await (await start(proxy, line)).close();
     invoke('proxy', 'onPoliciesLoaded');
   };
@@ -160,7 +174,7 @@ async function createIngress(more: object = {}) {
     listeners.set(`${host}:${port}`, listener);
     return listener;
   }
-  const { ingress } = await importWithFakes('components/node/ingress.js', {
+  const { daemon: ingress } = await importWithFakes('../../../node/ingress/dist/main.js', {
     startWithClient: bench.fakes.startWithClient,
     withSuspects: bench.withSuspects,
     startIngress: bench.starts('ingress', { serving: 'serving', accept: (_: unknown, scheme: string) => scheme }),

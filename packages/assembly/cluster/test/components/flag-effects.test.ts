@@ -11,8 +11,8 @@ import { createDirectory, describeFailure, override } from '@flotilla/base/test/
 import t from 'tap';
 import { startEphemeralCluster } from '../../dist/assembly/ephemeral-cluster.js';
 import { capacity } from '../../dist/components/addons/capacity.js';
-import { controllers } from '../../dist/programs/controllers.js';
-import { simulatedNodes } from '../../../../node/simulated-nodes/dist/main.js';
+import { daemon as controllers } from '../../dist/programs/controllers.js';
+import { daemon as simulatedNodes } from '@flotilla/simulated-nodes/main';
 import { type AnyComponent, startComponent } from '../../dist/manager/component.js';
 import { componentContext } from '../support/bench.ts';
 

@@ -5,13 +5,13 @@ import { silentLogger } from '@flotilla/base';
 import { Metrics } from '@flotilla/base/metrics';
 import { createDirectory, describeFailure, onLinux, override } from '@flotilla/base/test/support/bench';
 import t from 'tap';
-import { parseLeaseSeconds, transportNamed } from '../../../../control-plane/api-client/dist/daemon/client.js';
+import { parseLeaseSeconds, transportNamed } from '@flotilla/api-client/daemon';
 import { flagsOfConfigFile } from '../../../../state-store/store-server/dist/daemon/config-file.js';
 import { store } from '../../../../state-store/store-server/dist/daemon/daemon.js';
 import { readKubeletConfig } from '../../../../node/kubelet/dist/daemon/config-file.js';
 import { openRuntime, reopenRuntime } from '../../../../node/kubelet/dist/daemon/runtime.js';
 import { chooseRuntime } from '../../../../node/kubelet/dist/daemon/daemon.js';
-import { kubelet } from '../../dist/programs/kubelet.js';
+import { daemon as kubelet } from '../../dist/programs/kubelet.js';
 import { type Daemon, daemonOptions } from '@flotilla/base/daemon';
 import { startComponent } from '../../dist/manager/component.js';
 import { loadComponent } from '../../dist/plan/catalog.js';
@@ -22,7 +22,7 @@ const catalog = { entries: Object.values(standardComponents) };
 const words = (line: string): string[] => line.split(' ').filter(Boolean);
 
 void t.test('each flag of each daemon has a help text, and a placeholder if it takes a value', async (t) => {
-  for (const { kind } of catalog.entries.filter(({ summary }) => summary)) {
+  for (const { kind } of catalog.entries.filter(({ isDaemon }) => isDaemon)) {
     const flags = Object.entries(((await loadComponent(catalog, kind)) as Daemon).flags) as [
       string,
       { kind: string; help: string; placeholder?: string },
@@ -122,7 +122,11 @@ void t.test(
       allocated: undefined,
     };
     const choose = (line: string, more: object = {}) =>
-      chooseRuntime(daemonOptions(kubelet, { argv: words(`--root-dir=/root ${line}`) }, {}), { ...facts, ...more });
+      chooseRuntime(daemonOptions(kubelet, { argv: words(`--root-dir=/root ${line}`) }, {}), {
+        ...facts,
+        statePaths: [],
+        ...more,
+      });
     const dualStack = '--node-ip=10.0.0.5,fd00::5 --pod-cidr=10.1.0.0/24,fd01::/64';
     for (const [line, expected] of [
       [

@@ -7,10 +7,12 @@ import t from 'tap';
 import type * as KubeletRuntime from '../../../../node/kubelet/dist/daemon/runtime.js';
 import type * as NodeReporter from '../../dist/programs/node-reporter.js';
 import { createRecorder, hasFields, importWithFakes, refuse } from '../support/fakes.ts';
+import type * as Kubelet from '@flotilla/kubelet/daemon';
+import { kubeletHost } from '../../dist/programs/kubelet.js';
 
 async function createKubelet(more: object = {}) {
   const r = createRecorder();
-  const { kubelet } = await importWithFakes('components/node/kubelet.js', {
+  const { createKubeletDaemon } = await importWithFakes<typeof Kubelet>('../../../node/kubelet/dist/daemon/daemon.js', {
     hostname: () => 'Host',
     readFile: async (file: string, encoding?: string) =>
       file === '/etc/resolv.conf' ? refuse() : `${encoding} ${file}`,
@@ -24,10 +26,13 @@ async function createKubelet(more: object = {}) {
     openRuntime: r.starts('runtime'),
     recordRuntimeChoice: r.record('choice'),
     startNetworkReport: r.opens('report', { set: 'set' }),
-    startNodeReporter: r.opens('reporter', { report: 'report' }),
     startKubelet: r.starts('kubelet'),
     serveShutdown: r.starts('shutdown', { stopPods: 'stopPods' }),
     ...more,
+  });
+  const kubelet = createKubeletDaemon({
+    ...kubeletHost,
+    startNodeReporter: r.opens('reporter', { report: 'report' }) as never,
   });
   const run = (line: string) => {
     r.calls.clear();
@@ -161,14 +166,17 @@ void t.test("pods get systemd-resolved's upstream servers instead of its stub, w
 
 void t.test('openRuntime gives each container runtime its directories and its network', async (t) => {
   const { record, options, calls, logger } = createRecorder();
-  const { openRuntime, endPods } = await importWithFakes<typeof KubeletRuntime>('components/node/kubelet-runtime.js', {
-    openProcessRuntime: record('process'),
-    openContainerdRuntime: record('containerd'),
-    openSandboxRuntime: record('joined'),
-    openStandaloneSandbox: record('standalone'),
-    endStandaloneSandbox: record('end'),
-    joinClusterNamespaces: (...args: unknown[]) => args,
-  });
+  const { openRuntime, endPods } = await importWithFakes<typeof KubeletRuntime>(
+    '../../../node/kubelet/dist/daemon/runtime.js',
+    {
+      openProcessRuntime: record('process'),
+      openContainerdRuntime: record('containerd'),
+      openSandboxRuntime: record('joined'),
+      openStandaloneSandbox: record('standalone'),
+      endStandaloneSandbox: record('end'),
+      joinClusterNamespaces: (...args: unknown[]) => args,
+    },
+  );
   const node = { rootDirectory: '/r', clusterId: 'c', nodeName: 'n', nodeAddress: 'a', privatePaths: ['/p'], logger };
   const folders = {
     seccompDirectory: '/r/seccomp',
@@ -197,7 +205,7 @@ void t.test(
   async (t) => {
     const { record, options, clock } = createRecorder();
     const [setups, deadline] = [[] as string[], new AbortController()];
-    const { startNodeReporter } = await importWithFakes<typeof NodeReporter>('components/node/node-reporter.js', {
+    const { startNodeReporter } = await importWithFakes<typeof NodeReporter>('programs/node-reporter.js', {
       joinClusterNamespaces: () => ({ run: (_: string, args: string[]) => setups.push(args.join(' ')) }),
       probePodNetwork: record('probe', []),
       measureDisks: () => [],

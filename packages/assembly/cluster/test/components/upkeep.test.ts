@@ -13,7 +13,7 @@ import { createDirectory, createRecordingLogger } from '@flotilla/base/test/supp
 import t from 'tap';
 import { addonWatch, isAddonOff } from '../../dist/components/addon-watch.js';
 import { logRotation } from '../../dist/components/log-rotation.js';
-import { startNetworkReport } from '../../../../node/network/dist/network-report.js';
+import { startNetworkReport } from '@flotilla/network';
 import { addonRights } from '../../dist/objects/addon-rights.js';
 import {
   defaultStorageClass,

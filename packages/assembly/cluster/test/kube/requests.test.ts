@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { text } from 'node:stream/consumers';
 import { describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
-import { bodyOrThrow, openKubeConnection } from '../../../../control-plane/api-client/dist/client/raw-connection.js';
+import { bodyOrThrow, openKubeConnection } from '@flotilla/api-client/raw-connection';
 import { discoverResources, findKind, findResource, inApplyOrder, serverSideApply } from '../../dist/kube/index.js';
 import { parseManifests } from '../../dist/kube/manifests.js';
 import { applyUnlessOutdated } from '../../dist/kube/newest-manifest.js';

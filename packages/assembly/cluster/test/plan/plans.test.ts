@@ -88,7 +88,7 @@ void t.test(
     );
     t.throws(() => loadComponent(catalog, 'x'), { message: 'there is no component "x"' });
     t.strictSame(
-      catalog.entries.flatMap(({ kind, summary }) => (summary ? kind : [])),
+      catalog.entries.flatMap(({ kind, isDaemon }) => (isDaemon ? kind : [])),
       ['store', 'apiserver', 'scheduler', 'controllers', 'dns', 'kubelet', 'proxy', 'nodes', 'ingress'],
     );
     t.strictSame(

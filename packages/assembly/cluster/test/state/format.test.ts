@@ -3,7 +3,7 @@ import { checkStateFormat, stateDirectoryAt } from '@flotilla/cluster';
 import { createDirectory, describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { forgetApiServer } from '../../dist/state/api-servers.js';
-import { readApiServers } from '../../../../control-plane/api-client/dist/daemon/server-state.js';
+import { readApiServers } from '@flotilla/api-client/daemon';
 import { readMachineRecord } from '../../dist/state/machine-record.js';
 import { hasMemberLostData, isLocalCluster } from '../../dist/state/state-directory.js';
 

@@ -19,9 +19,10 @@ import { until } from '@flotilla/base/test/support/until';
 import { createDirectory, describeFailure, idleScript, override, startScript } from '@flotilla/base/test/support/bench';
 import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
-import { createReplication } from '../../../../control-plane/api-client/dist/daemon/replication.js';
+import { createReplication, readApiServers, splitHostPort } from '@flotilla/api-client/daemon';
 import * as cluster from '../../dist/index.js';
 import { processOwner } from '../../dist/state/process-identity.js';
+import { replaceFile } from '@flotilla/base/atomic-file';
 
 const { stateDirectoryAt, stateDirectory, prepareStateDirectory, readRunning, writeRunning, processIdentity } = cluster;
 const modeBits = (path: string): string => (statSync(path).mode & 0o777).toString(8);
@@ -133,13 +134,13 @@ void t.test(
 
 void t.test('replaceFile rewrites a file only if its content or its mode differs', async (t) => {
   const file = join(createDirectory(t), 'file');
-  cluster.replaceFile(file, 'a');
+  replaceFile(file, 'a');
   const { ino } = statSync(file);
-  cluster.replaceFile(file, 'a');
+  replaceFile(file, 'a');
   t.strictSame([statSync(file).ino, modeBits(file)], [ino, '600']);
-  cluster.replaceFile(file, 'a', { mode: 0o644 });
+  replaceFile(file, 'a', { mode: 0o644 });
   t.equal(modeBits(file), '644');
-  cluster.replaceFile(file, 'b', { mode: 0o644 });
+  replaceFile(file, 'b', { mode: 0o644 });
   t.equal(readFileSync(file, 'utf8'), 'b');
 });
 
@@ -249,15 +250,15 @@ void t.test(
       state.apiServers,
       Array.from({ length: 15 }, (_, i) => `x:${i}`),
     );
-    t.strictSame(cluster.readApiServers(state.apiServers).slice(14), ['x:14', 'b:1']);
+    t.strictSame(readApiServers(state.apiServers).slice(14), ['x:14', 'b:1']);
     for (const [content, servers] of [
       ['{}', []],
       ['[1,"a"]', ['a']],
     ] as const) {
       writeFileSync(state.apiServers, content);
-      t.strictSame(cluster.readApiServers(state.apiServers), servers);
+      t.strictSame(readApiServers(state.apiServers), servers);
     }
-    t.strictSame(cluster.splitHostPort('[::1]:443'), { host: '[::1]', port: 443 });
+    t.strictSame(splitHostPort('[::1]:443'), { host: '[::1]', port: 443 });
   },
 );
 

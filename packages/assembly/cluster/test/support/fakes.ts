@@ -10,7 +10,7 @@ import { type Daemon, daemonOptions } from '@flotilla/base/daemon';
 import { componentContext } from './bench.ts';
 
 /**
- * Imports a copy of the module at `path` in `dist/`, in which `fakes` replace the named imports of the same names.
+ * Imports a copy of the module at `path`, which is relative to `dist/`, in which `fakes` replace the named imports of the same names.
  * @throws ReferenceError if the module has no such import
  */
 export async function importWithFakes<Module = Record<string, Daemon>>(path: string, fakes: object): Promise<Module> {

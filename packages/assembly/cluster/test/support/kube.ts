@@ -1,9 +1,5 @@
 /** Provides a `KubeConnection` that serves discovery from a table and keeps the objects that are applied through it. */
-import type {
-  KubeConnection,
-  KubeRequest,
-  KubeResponse,
-} from '../../../../control-plane/api-client/dist/client/raw-connection.js';
+import type { KubeConnection, KubeRequest, KubeResponse } from '@flotilla/api-client/raw-connection';
 
 const discovery = {
   '/apis': {

@@ -431,7 +431,7 @@ t.test(
       /^COMPONENT_FAILED: .*ENOENT/,
     );
     t.strictSame(
-      ['agent', 'control-plane'].map((name) => processGroup(name).tuneProcess !== undefined),
+      (['agent', 'control-plane'] as const).map((name) => processGroup(name).tuneProcess !== undefined),
       [true, false],
     );
   },

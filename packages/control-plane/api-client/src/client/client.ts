@@ -178,8 +178,16 @@ export function createRestClient(options: Omit<ApiClientOptions, 'transport'>): 
   return retryingClient(checkOptions(options).openRest(), options);
 }
 
+interface CheckedOptions {
+  readonly url: URL;
+  readonly tls: ApiClientTls | undefined;
+  readonly metadata: Readonly<Record<string, string>> | undefined;
+  readonly timeoutMs: number;
+  readonly openRest: () => Transport;
+}
+
 /** @throws OperatingError `INVALID_SERVER` */
-export function checkOptions(options: Omit<ApiClientOptions, 'transport'>) {
+export function checkOptions(options: Omit<ApiClientOptions, 'transport'>): CheckedOptions {
   const { server, impersonatedUser, fieldManager: userAgent = 'flotilla', timeoutMs = 30_000 } = options;
   const url = URL.canParse(server) ? new URL(server) : undefined;
   if (!url || (url.protocol !== 'https:' && url.protocol !== 'http:')) {

@@ -9,9 +9,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
-import { fileURLToPath } from 'node:url';
 import { createEtcdClient } from '@flotilla/store-client';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
+import { storeProgram } from '@flotilla/base/test/support/store-program';
 
 export interface TestEtcd {
   readonly endpoint: string;
@@ -21,8 +21,7 @@ export interface TestEtcd {
 }
 
 const etcd = process.env['ETCD_PATH'] ?? ['/usr/bin/etcd'].find(existsSync);
-const flotilla = fileURLToPath(new URL('../../../../cli/bin/flotilla.js', import.meta.url));
-const [program, ...args] = etcd === undefined ? ([process.execPath, flotilla, 'store'] as const) : ([etcd] as const);
+const [program, ...args] = etcd === undefined ? ([process.execPath, ...storeProgram] as const) : ([etcd] as const);
 
 export async function startEtcd(): Promise<TestEtcd> {
   const directory = await mkdtemp(join(tmpdir(), 'flotilla-etcd-'));

@@ -6,15 +6,21 @@ import { execFile } from 'node:child_process';
 import { chmod, mkdir, mkdtemp, readFile, readdir, rm, stat, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { createDirectory, override } from '../support/bench.ts';
 import t, { type Test } from 'tap';
-import { runScript, saveCodeCache } from '../../dist/program/code-cache.js';
+import { runBundled, saveCodeCache } from '@flotilla/base/program';
 
 const run = promisify(execFile);
-const codeCache = fileURLToPath(new URL('../../dist/program/code-cache.js', import.meta.url));
+const loader = import.meta.resolve('@flotilla/base/program');
 const uid = process.getuid?.() ?? 0;
+
+/** Returns a bundle whose first chunk is the program `main`. The chunks are large enough to be cached. */
+function formatBundle(digest: string, ...bodies: readonly string[]): string {
+  const chunks = bodies.map((body) => `(function (require, url, loadChunk, keepCode) { ${body} })`.padEnd(20_000));
+  const offsets = [0, ...chunks.map((_, i) => 20_000 * (i + 1))];
+  return `${JSON.stringify({ digest, programs: { main: 0 }, offsets })}\n${chunks.join('')}`;
+}
 
 interface Place {
   /** The code cache directory. It exists once a script has run. */
@@ -31,14 +37,13 @@ async function makePlace(t: Test): Promise<Place> {
   const base = await mkdtemp(join(tmpdir(), 'flotilla-kept-'));
   t.teardown(() => rm(base, { recursive: true }));
   const directory = join(base, `flotilla-code-${uid}`);
-  const script = join(base, 'some-process.cjs');
-  const program = `import { runScript } from ${JSON.stringify(codeCache)}; runScript(${JSON.stringify(script)});`;
+  const script = join(base, 'programs.chunks');
+  const program = `import { runBundled } from '${loader}'; runBundled(${JSON.stringify(script)}, { program: 'main', use: 'test' });`;
   return {
     directory,
     async run(version, env = {}) {
-      const digest = version.repeat(40).slice(0, 40);
-      const body = `const greet = () => 'version ${version} at ' + filename; console.log(greet()); keepCode();`;
-      await writeFile(script, `//${digest}\n(function (require, filename, keepCode) { ${body} })`);
+      const body = `const greet = () => 'version ${version} at ' + require('url').fileURLToPath(url); console.log(greet()); keepCode();`;
+      await writeFile(script, formatBundle(version.repeat(40), body));
       const { stdout } = await run(process.execPath, ['--input-type=module', '-e', program], {
         env: { ...process.env, TMPDIR: base, ...env },
       });
@@ -49,7 +54,7 @@ async function makePlace(t: Test): Promise<Place> {
 }
 
 t.test(
-  'runScript saves compiled code in a file that only the user can access, and reuses it on the next run',
+  'runBundled saves compiled code in a file that only the user can access, and reuses it on the next run',
   async (t) => {
     const place = await makePlace(t);
     t.equal(await place.run('a'), 'version a at there');
@@ -64,7 +69,7 @@ t.test(
   },
 );
 
-t.test('runScript keeps a separate code cache file for each version of a script', async (t) => {
+t.test('runBundled keeps a separate code cache file for each version of a script', async (t) => {
   const place = await makePlace(t);
   await place.run('a');
   t.equal(await place.run('b'), 'version b at there');
@@ -83,7 +88,7 @@ t.test('the code cache deletes its oldest file when it has more than 100 files',
   t.same([kept.length, kept.includes(oldest)], [100, false]);
 });
 
-t.test('runScript ignores a damaged code cache file and replaces it', async (t) => {
+t.test('runBundled ignores a damaged code cache file and replaces it', async (t) => {
   const place = await makePlace(t);
   await place.run('a');
   const [kept = ''] = await place.kept();
@@ -99,20 +104,20 @@ t.test('runScript ignores a damaged code cache file and replaces it', async (t) 
   }
 });
 
-t.test('runScript saves no code cache if NODE_DISABLE_COMPILE_CACHE is set', async (t) => {
+t.test('runBundled saves no code cache if NODE_DISABLE_COMPILE_CACHE is set', async (t) => {
   const place = await makePlace(t);
   t.equal(await place.run('a', { NODE_DISABLE_COMPILE_CACHE: '1' }), 'version a at there');
   t.strictSame(await place.kept(), []);
 });
 
-t.test('runScript works without a code cache, and does not create TMPDIR, if TMPDIR is missing', async (t) => {
+t.test('runBundled works without a code cache, and does not create TMPDIR, if TMPDIR is missing', async (t) => {
   const place = await makePlace(t);
   const missing = join(dirname(place.directory), 'missing');
   t.equal(await place.run('a', { TMPDIR: missing }), 'version a at there');
   await t.rejects(stat(missing), { code: 'ENOENT' });
 });
 
-t.test('runScript does not use a code cache directory that other users can write to', async (t) => {
+t.test('runBundled does not use a code cache directory that other users can write to', async (t) => {
   const place = await makePlace(t);
   await mkdir(place.directory);
   await chmod(place.directory, 0o777);
@@ -120,50 +125,28 @@ t.test('runScript does not use a code cache directory that other users can write
   t.strictSame(await place.kept(), []);
 });
 
-t.test('runScript works without a code cache if a regular file has the name of the cache directory', async (t) => {
+t.test('runBundled works without a code cache if a regular file has the name of the cache directory', async (t) => {
   const place = await makePlace(t);
   await writeFile(place.directory, 'not a directory');
   t.equal(await place.run('a'), 'version a at there');
   t.equal(await readFile(place.directory, 'utf8'), 'not a directory');
 });
 
-t.test(
-  "runScript puts the script's file name in stack traces, and resolves `require` relative to the script",
-  async (t) => {
-    const base = createDirectory(t, {
-      'neighbour.cjs': 'module.exports = "found"',
-      'script.cjs': '(function (require) { throw new Error(require("./neighbour.cjs")); })',
-    });
-    override(t, process.env, 'TMPDIR', base);
-    t.throws(() => runScript(join(base, 'script.cjs')), { message: 'found', stack: /script\.cjs:1:/ });
-  },
-);
-
-t.test(
-  "runScript caches a script's compiled code only if the script's first line is a comment that contains just a 32-character digest",
-  async (t) => {
-    const base = createDirectory(t);
-    override(t, process.env, 'TMPDIR', base);
-    const digest = 'd'.repeat(32);
-    for (const [use, firstLine] of [
-      ['whole', `//${digest}`],
-      ['short', `//${digest.slice(1)}`],
-      ['indented', ` //${digest}`],
-      ['continued', `//${digest} and more`],
-    ]) {
-      await writeFile(
-        join(base, 'script.cjs'),
-        `${firstLine}\n(function (require, filename, keepCode) { keepCode(); })`,
-      );
-      runScript(join(base, 'script.cjs'), use);
-    }
-    const kept = await readdir(join(base, `flotilla-code-${uid}`));
-    t.strictSame(
-      kept.map((name) => name.split('-').slice(0, 2)),
-      [['whole', digest]],
-    );
-  },
-);
+t.test('a chunk is run once, when it is first asked for, even if the bundle has been replaced since', async (t) => {
+  const main = 'globalThis.loadTestChunk = loadChunk';
+  const base = createDirectory(t, {
+    'neighbour.cjs': 'module.exports = "found"',
+    bundle: formatBundle('a', main, 'return { word: require("./neighbour.cjs") }', 'throw new Error("third")'),
+  });
+  override(t, process.env, 'TMPDIR', base);
+  override(t, globalThis, 'loadTestChunk', undefined);
+  runBundled(join(base, 'bundle'), { program: 'main', use: 'test' });
+  await rm(join(base, 'bundle'));
+  const load = Reflect.get(globalThis, 'loadTestChunk') as (id: number) => unknown;
+  t.strictSame(load(1), { word: 'found' });
+  t.equal(load(1), load(1));
+  t.throws(() => load(2), { message: 'third', stack: /bundle#2:1:/ });
+});
 
 t.test('saveCodeCache saves code when it runs in a bundled script, and does nothing otherwise', async (t) => {
   t.doesNotThrow(saveCodeCache);

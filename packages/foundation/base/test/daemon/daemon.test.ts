@@ -5,7 +5,7 @@ import { createManualClock, systemClock } from '@flotilla/base';
 import { until } from '../support/until.ts';
 import { createDirectory, override } from '../support/bench.ts';
 import t, { type Test } from 'tap';
-import { type Daemon, runDaemon } from '../../dist/daemon/run-daemon.js';
+import { type Daemon, runDaemon } from '@flotilla/base/daemon';
 
 const never = new Promise<never>(() => undefined);
 const idle = { stopped: never, close: () => Promise.resolve() };

@@ -11,12 +11,12 @@ import { createDirectory, describeFailure, onLinux } from '@flotilla/base/test/s
 import t, { type Test } from 'tap';
 import { openNodeClient } from '../../dist/daemon/client.js';
 import { openRuntime, recordRuntimeChoice, reopenRuntime } from '../../dist/daemon/runtime.js';
-import { chooseRuntime } from '../../dist/daemon/daemon.js';
-import { kubelet } from '../../../../assembly/cluster/dist/programs/kubelet.js';
+import { chooseRuntime, createKubeletDaemon } from '../../dist/daemon/daemon.js';
 import { daemonOptions, selfSignedCertificate } from '@flotilla/base/daemon';
 
+const kubelet = createKubeletDaemon({} as never);
 const parseFlags = (line: string) => daemonOptions(kubelet, { argv: line.split(' ').filter(Boolean) }, {});
-const facts = { nodeName: 'n', metrics: new Metrics(), logger: silentLogger };
+const facts = { nodeName: 'n', metrics: new Metrics(), logger: silentLogger, statePaths: [] };
 const kubeconfig = JSON.stringify({
   apiVersion: 'v1',
   kind: 'Config',

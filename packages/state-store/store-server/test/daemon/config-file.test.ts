@@ -5,8 +5,8 @@ import { storeOptionTable } from '@flotilla/store-server';
 import t from 'tap';
 import { flagsOfConfigFile } from '../../dist/daemon/config-file.js';
 import { store } from '../../dist/daemon/daemon.js';
-import { startComponent } from '../../../../assembly/cluster/dist/manager/component.js';
-import { componentContext } from '@flotilla/cluster/test/support/bench';
+import { silentLogger, systemClock } from '@flotilla/base';
+import { startDaemon } from '@flotilla/base/daemon';
 
 const read = (directory: string, text: string): readonly string[] => {
   const file = join(directory, 'etcd.conf.yml');
@@ -77,7 +77,11 @@ t.test('a config file may not replace a flag or variable that restricts access o
   const accepted = { message: /^--election-timeout/ };
   const start = (text: string, argv: readonly string[], env = {}) => {
     writeFileSync(file, `election-timeout: 5\n${text}`);
-    return startComponent(store, { argv: [`--config-file=${file}`, ...argv] }, componentContext(undefined, { env }));
+    return startDaemon(
+      store,
+      { argv: [`--config-file=${file}`, ...argv] },
+      { env, clock: systemClock, logger: () => silentLogger },
+    );
   };
   for (const flag of `data-dir=a wal-dir=a founded-marker=a name=a initial-cluster-state=existing client-cert-auth
     trusted-ca-file=a peer-cert-allowed-cn=a peer-crl-file=a tls-min-version=TLS1.3 host-whitelist=a cors=a

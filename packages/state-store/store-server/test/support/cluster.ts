@@ -33,6 +33,7 @@ import {
   largestMessageBytes,
 } from '@flotilla/wire';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
+import { storeProgram } from '@flotilla/base/test/support/store-program';
 
 export interface MemberPlan {
   readonly name: string;
@@ -161,11 +162,6 @@ export interface MemberProcess {
   readonly exited: Promise<number | NodeJS.Signals>;
 }
 
-/**
- * The arguments that run `flotilla store`. It is preferred because it starts in a fifth of the time that
- * `store-process.ts` takes to load.
- */
-const flotillaStore = [fileURLToPath(new URL('../../../../cli/bin/flotilla.js', import.meta.url)), 'store'];
 const ownProgram = [fileURLToPath(new URL('store-process.js', import.meta.url))];
 
 /**
@@ -177,7 +173,7 @@ const ownProgram = [fileURLToPath(new URL('store-process.js', import.meta.url))]
 export function spawnMember(
   plan: MemberPlan,
   env: Readonly<Record<string, string>> = {},
-  command: readonly string[] = Object.keys(env).length === 0 ? flotillaStore : ownProgram,
+  command: readonly string[] = Object.keys(env).length === 0 ? storeProgram : ownProgram,
 ): MemberProcess {
   const argv = Object.entries(plan.options).map(
     ([flag, value]) => `--${flag}=${Array.isArray(value) ? value.join(',') : String(value)}`,
