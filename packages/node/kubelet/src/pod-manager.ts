@@ -3,7 +3,7 @@
  * each component just the dependencies that it needs. The components that all pods share are created first, followed by
  * those that each pod worker gets.
  */
-import { type Container, type Node, type Pod, dockerAnnotation } from '@flotilla/api';
+import { type Container, type Node, type Pod } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { endAll, errorMessageOf, systemRandomness, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
@@ -52,6 +52,7 @@ import { createPodCleanup } from './worker/pod-cleanup.ts';
 import { createPodDispatcher, type PodDispatcher } from './worker/pod-dispatcher.ts';
 import { PodWorker, type PodParts, type WorkerHandle } from './worker/pod-worker.ts';
 import { statusGenerator } from './worker/status-generator.ts';
+import { admissionHooks } from './docker/hooks.ts';
 
 export interface PodManagerOptions {
   readonly nodeRuntime: NodeRuntime;
@@ -224,7 +225,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
   const { containers: runtime, dial, images, stats, fileOwners, ignores, rejects, podLimits } = nodeRuntime;
   const { ownUser, userNamespaceProblem } = nodeRuntime;
   const { directories, services, configWatches, configs, targets, runHook, createStops } = shared;
-  const ignoredAnnotations = images ? [] : [dockerAnnotation];
+  const ignoredAnnotations = images ? [] : admissionHooks.annotations;
   const pullRecords = images && openPullRecords(options.pullRecordsDirectory, images);
   const awaitPolicies = createPolicyGate(options.policiesLoadedFile, clock);
   const startSandbox = sandboxStarter({ ...options, runtime, configs, awaitPolicies });

@@ -6,7 +6,6 @@ import { missingImageVolumes, runtimeClasses, type Container, type Pod } from '@
 import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
-import { unmountedImageVolumes } from '../docker/image-settings.ts';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import type { PodLogs } from '../pod/pod-logs.ts';
@@ -20,6 +19,7 @@ import type { ContainerStart, RuntimeConfigs } from './config/runtime-configs.ts
 import { withoutSecrets } from '../pod/secret-references.ts';
 import type { ContainerStops } from './container-stops.ts';
 import { type ImagePuller, ensureVolumeImages } from './image-pull.ts';
+import { imageHooks } from '../docker/hooks.ts';
 
 /** Starts a pod's sandbox. On failure, it records an Event and resolves to undefined. */
 export type StartSandbox = (
@@ -118,7 +118,7 @@ export function containerStarter(options: ContainerStarterOptions): StartContain
     if ('retry' in volumeImages) return volumeImages;
     const image = await puller.ensure(pull);
     if ('retry' in image) return image;
-    const unmounted = unmountedImageVolumes(pod, container, image.image);
+    const unmounted = imageHooks.unmountedImageVolumes(pod, container, image.image);
     if (unmounted.length > 0) return { retry: missingImageVolumes.describe(unmounted) };
     try {
       const config = await configs.forContainer({ ...request, ...image, ...volumeImages, sandboxConfig }, signal);

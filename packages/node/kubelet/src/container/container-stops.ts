@@ -3,12 +3,13 @@
  * hook, and then sends SIGTERM and SIGKILL. The hook and SIGTERM share the grace period. Two requests to stop the same
  * container are merged, and the earlier deadline applies.
  */
-import { type Container, type Pod, dockerOptionsOf } from '@flotilla/api';
+import { type Container, type Pod } from '@flotilla/api';
 import { errorMessageOf, sleep, type Clock, type Logger } from '@flotilla/base';
 import type { RuntimeService, StreamingService } from '@flotilla/cri';
 import { mayBePaused } from '../docker/pause.ts';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import type { RunHook } from '../probe/check.ts';
+import { stopHooks } from '../docker/hooks.ts';
 
 export interface StopRequest {
   readonly pod: Pod;
@@ -82,7 +83,7 @@ export function createContainerStops(options: ContainerStopsOptions, signal: Abo
 function beginStop(options: ContainerStopsOptions, request: StopRequest, signal: AbortSignal): Stop {
   const { runtime, streaming, runHook, recordEvent, clock, logger } = options;
   const { pod, container, containerId } = request;
-  const hook = dockerOptionsOf(pod).hasRunPreStop ? undefined : container.lifecycle?.preStop;
+  const hook = stopHooks.hasRunPreStop(pod) ? undefined : container.lifecycle?.preStop;
   const shortened = new AbortController();
   let { graceSeconds } = request;
   let deadlineMs = clock.monotonicMs() + graceSeconds * 1000;

@@ -17,8 +17,8 @@ import type { SharedImages } from './shared-images.ts';
 import type { Waiting } from '../status/container-statuses.ts';
 import type { TargetChecks } from '../pod/chosen-targets.ts';
 import { readConfigObject } from '../pod/config-objects.ts';
-import { needsDockerSettings } from '../docker/image-settings.ts';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
+import { imageHooks } from '../docker/hooks.ts';
 
 export interface ImageRequest {
   readonly pod: Pod;
@@ -106,7 +106,10 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
     const startedAtMs = clock.monotonicMs();
     const { imageRef, secret } = await pullWith(options, service, request);
     const seconds = ((clock.monotonicMs() - startedAtMs) / 1000).toFixed(3);
-    const { image } = await service.imageStatus({ image: { image: imageRef }, verbose: needsDockerSettings(pod) });
+    const { image } = await service.imageStatus({
+      image: { image: imageRef },
+      verbose: imageHooks.needsImageConfig(pod),
+    });
     if (!request.shared) await pullRecords?.record(container.image ?? '', image?.id ?? imageRef, secret);
     const size = image ? ` Image size: ${image.size} bytes.` : '';
     const message = `Successfully pulled image "${container.image}" in ${seconds}s (${seconds}s including waiting).${size}`;
@@ -150,7 +153,8 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
       let shared: SharedImage | undefined;
       try {
         shared = await sharedImages?.find(image, request.pod, request.signal);
-        present = (await images?.imageStatus({ image: { image }, verbose: needsDockerSettings(request.pod) }))?.image;
+        present = (await images?.imageStatus({ image: { image }, verbose: imageHooks.needsImageConfig(request.pod) }))
+          ?.image;
       } catch (error) {
         const reason = inspectFailures[errorCodeOf(error) ?? ''];
         if (reason === undefined) throw error;

@@ -1,6 +1,7 @@
 /** Decides which sysctls a pod may set: those that Kubernetes considers safe, and those on the kubelet's allow list. */
-import { type Pod, dockerOptionsOf } from '@flotilla/api';
+import { type Pod } from '@flotilla/api';
 import { sysctlNamespaceOf } from '@flotilla/cri';
+import { admissionHooks } from '../docker/hooks.ts';
 
 /** The sysctls that every pod may set. They affect no other pod, and give the pod no resources beyond its limits. */
 const safeSysctls = [
@@ -44,11 +45,9 @@ export function allowedSysctlsProblem(patterns: readonly string[]): string | und
  */
 export function findForbiddenSysctl(pod: Pod, allowedUnsafe: readonly string[]): string | undefined {
   const { spec } = pod;
-  const options = dockerOptionsOf(pod);
-  // A pod may bypass the allow list by setting `anySysctl` in its Docker options annotation. That is safe, because
-  // wherever Pod Security admits an unsafe sysctl, it also admits a privileged pod, which could set the sysctl itself.
-  const allowsAll = options.anySysctl === true;
-  const patterns = allowsAll ? ['*'] : [...safeSysctls, ...allowedUnsafe.map(normalizeSysctl)];
+  const patterns = admissionHooks.allowsAnySysctl(pod)
+    ? ['*']
+    : [...safeSysctls, ...allowedUnsafe.map(normalizeSysctl)];
   for (const name of (spec.securityContext?.sysctls ?? []).map((sysctl) => normalizeSysctl(sysctl.name))) {
     const forbidden = `forbidden sysctl: "${name}"`;
     const namespace = sysctlNamespaceOf(name);

@@ -6,13 +6,14 @@
  * succeeded runs more often than its period for the first 30 seconds, so that a server that starts in half a second
  * does not stay unready for ten. A probe with a `successThreshold` above 1 always keeps its period.
  */
-import { type Container, type Pod, type Probe, dockerOptionsOf, findCondition } from '@flotilla/api';
+import { type Container, type Pod, type Probe, findCondition } from '@flotilla/api';
 import { sleep, type Clock } from '@flotilla/base';
 import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
 import type { TargetChecks } from '../pod/chosen-targets.ts';
 import { findContainerStatus } from '../pod/pod-spec.ts';
 import type { PodFreezer } from '../volume/pod-freezer.ts';
 import { type CheckResult, runProbeAction } from './check.ts';
+import { runHooks } from '../docker/hooks.ts';
 
 export interface ProbedContainer {
   readonly pod?: Pod | undefined;
@@ -130,7 +131,7 @@ export function createProber({ changed, failed, warned, ...options }: ProberOpti
       if (!isWanted()) return;
       if (kind === 'Readiness' && state.isReadinessPending && (result.success || runs >= failureThreshold)) {
         state.isReadinessPending = false;
-        if (!result.success && pod && dockerOptionsOf(pod).replica) changed();
+        if (!result.success && pod && runHooks.reportsFailedReadiness(pod)) changed();
       }
       const isIgnored = isInconclusive(result, pod);
       // Report a failure at most once per period, even though a new container's readiness probe runs more often than
@@ -224,9 +225,9 @@ function initialState({ pod, container, containerId }: ProbedContainer): ProbeSt
   };
 }
 
-/** Kubernetes ignores a probe that could not run, whereas Docker counts such a health check as failed. */
+/** True for a probe that could not run, and so counts neither way. */
 function isInconclusive(result: CheckResult, pod: Pod | undefined): boolean {
-  return !result.success && result.isError === true && !(pod && dockerOptionsOf(pod).healthcheck);
+  return !result.success && result.isError === true && !(pod && runHooks.countsProbeErrors(pod));
 }
 
 /** Applies a probe's verdict to the container's state. Returns true if the state has changed. */

@@ -34,12 +34,12 @@ const verbs: Readonly<Record<string, string>> = {
  * The endpoints that always need the verb `create`. A WebSocket upgrade uses GET, so read-only users could otherwise
  * run programs in containers.
  */
-const doneByAsking: ReadonlySet<string> = new Set(['exec', 'attach', 'portForward', 'run']);
+const connectSubresources: ReadonlySet<string> = new Set(['exec', 'attach', 'portForward', 'run']);
 
 export function rightsFor({ method, path }: { readonly method: string; readonly path: string }): RequestRights {
   const [, first = ''] = path.split('/');
   return {
-    verb: doneByAsking.has(first) ? 'create' : (verbs[method] ?? ''),
+    verb: connectSubresources.has(first) ? 'create' : (verbs[method] ?? ''),
     subresources: Object.hasOwn(subresources, first) ? (subresources[first] ?? []) : ['proxy'],
   };
 }

@@ -5,12 +5,12 @@ import type { Container, Pod } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { Mount, MountPropagation } from '@flotilla/cri';
 import { isBelow } from '@flotilla/linux';
-import { isFilledFromImage } from '../docker/image-settings.ts';
 import { expandVariables } from '../pod/pod-spec.ts';
 import { execBudget } from '../pod/size-budget.ts';
 import type { VolumePaths } from './pod-volumes.ts';
 import { toProjectedSource } from './projection.ts';
 import { insideVolume, prepareSubPath, withResolved } from './sub-path.ts';
+import { volumeHooks } from '../docker/hooks.ts';
 
 const propagations: Readonly<Record<string, MountPropagation>> = {
   HostToContainer: 'PROPAGATION_HOST_TO_CONTAINER',
@@ -62,7 +62,7 @@ export function buildContainerMounts(
       ...source,
       readonly,
       ...(propagation && { propagation }),
-      ...(isFilledFromImage(pod, name) && { fills_from_image: true }),
+      ...(volumeHooks.isFilledFromImage(pod, name) && { fills_from_image: true }),
     };
   });
   return mounts.sort((a, b) => depthOf(a) - depthOf(b));

@@ -6,7 +6,6 @@ import { type Pod, type ProjectedVolumeSource, type Volume, volumeDirectoryName 
 import { parseResourceVersion } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf, type Clock } from '@flotilla/base';
 import type { FileOwners } from '@flotilla/cri';
-import { checkBindSource } from '../docker/mounts.ts';
 import { readConfigObject, type ConfigObject, type ConfigObjectName } from '../pod/config-objects.ts';
 import type { DownwardNode } from '../pod/downward-api.ts';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
@@ -27,6 +26,7 @@ import { projectedFiles, projectionBudget, toProjectedSource } from './projectio
 import { checkMountOptions, releaseExclusiveVolumes, reserveIfExclusive } from './restrictions.ts';
 import type { PodTokens } from './service-account-tokens.ts';
 import type { ResolvedVolume, VolumeMetrics } from './volume-metrics.ts';
+import { volumeHooks } from '../docker/hooks.ts';
 
 /** Maps the name of each volume of a pod to its host path. */
 export type VolumePaths = ReadonlyMap<string, string>;
@@ -136,7 +136,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     const { uid } = podIdentityOf(pod);
     const projection = toProjectedSource(volume);
     if (projection) return writeFiles(pod, { name, projection }, signal);
-    checkBindSource(pod, volume);
+    volumeHooks.checkBindSource(pod, volume);
     if (hostPath) return prepareHostPath(pod, hostPath);
     if (volume.csi ?? bound?.persistentVolume.spec.csi) return csi.setUp(pod, { volume, bound }, signal);
     const source = volume.nfs ?? bound?.persistentVolume.spec.nfs;

@@ -5,10 +5,11 @@
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { type Container, type Pod, dockerOptionsOf, keepIdAnnotation } from '@flotilla/api';
+import { type Container, type Pod, keepIdAnnotation } from '@flotilla/api';
 import type { UserFiles } from '@flotilla/cri';
 import { allContainers } from '../pod/pod-spec.ts';
 import type { VolumePaths } from './pod-volumes.ts';
+import { volumeHooks } from '../docker/hooks.ts';
 
 function asksToKeepIds({ metadata }: Pod): boolean {
   return metadata.annotations?.[keepIdAnnotation] === 'true';
@@ -51,7 +52,7 @@ export function describeUserFiles(pod: Pod, container: Container, places: Volume
   const roots = root !== undefined && existsSync(root) ? [root, realpathSync(root)] : [];
   const mounted = new Set(container.volumeMounts?.map(({ name }) => name));
   const [hostPaths, own]: [Set<string>, Set<string>] = [new Set(), new Set()];
-  const { protectedClaims = [] } = dockerOptionsOf(pod);
+  const protectedClaims = volumeHooks.protectedClaims(pod);
   const protectedVolumes: string[] = [];
   for (const { name, hostPath, emptyDir, persistentVolumeClaim, ephemeral } of pod.spec.volumes ?? []) {
     const path = volumes.get(name);

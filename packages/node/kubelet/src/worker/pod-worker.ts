@@ -9,15 +9,7 @@
  * `DesiredState`.
  */
 import { setImmediate as yieldTurn } from 'node:timers/promises';
-import {
-  findCondition,
-  isFinished,
-  pods,
-  dockerOptionsOf,
-  type Container,
-  type Pod,
-  type PodStatus,
-} from '@flotilla/api';
+import { findCondition, isFinished, pods, type Container, type Pod, type PodStatus } from '@flotilla/api';
 import { isConflict, isNotFound, type ApiClient } from '@flotilla/api-client';
 import {
   type Clock,
@@ -48,6 +40,7 @@ import type { PodVolumes } from '../volume/pod-volumes.ts';
 import type { ContainerSync } from './container-sync.ts';
 import type { PodCleanup } from './pod-cleanup.ts';
 import { createPodTermination, type PodTermination } from './pod-termination.ts';
+import { stopHooks } from '../docker/hooks.ts';
 
 export interface PodWorkerOptions {
   readonly runtime: RuntimeService;
@@ -461,10 +454,7 @@ export class PodWorker {
     if (isForced && (wasEvicted || this.#wasDeletedUnseen))
       return Math.min(graceSecondsOf(this.#pod), this.#killRequest?.graceSeconds ?? Infinity);
     if (this.#desired === 'forget') return forceDeletedGraceSeconds;
-    // A pod may ask for a Docker stop timeout of 0. The API server then sets a grace period of 1 s, because 0 would
-    // delete the Pod object immediately. Use the requested 0 to stop the containers.
-    if (this.#pod.metadata.deletionGracePeriodSeconds === 1 && dockerOptionsOf(this.#pod).stopTimeoutSeconds === 0)
-      return 0;
+    if (stopHooks.skipsGracePeriod(this.#pod)) return 0;
     const own = this.#pod.metadata.deletionGracePeriodSeconds ?? graceSecondsOf(this.#pod);
     return Math.min(own, this.#killRequest?.graceSeconds ?? own);
   }

@@ -5,7 +5,8 @@ import type { Container, HostAlias, Pod, Service } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { Mount } from '@flotilla/cri';
 import { podIdentityOf } from '../../pod/pod-identity.ts';
-import { dockerHostsLines, withDockerNames } from '../../docker/names.ts';
+import { dockerHostsLines } from '../../docker/names.ts';
+import { networkHooks } from '../../docker/hooks.ts';
 
 const hostsPath = '/etc/hosts';
 /** The maximum length of a DNS label. */
@@ -32,7 +33,7 @@ export interface NodeNames {
  *   options are invalid
  */
 export function podNames(pod: Pod, node: NodeNames): PodNames {
-  return withDockerNames(pod, namesFromSpec(pod, node));
+  return networkHooks.withNames(pod, namesFromSpec(pod, node));
 }
 
 function namesFromSpec(pod: Pod, { nodeHostname, clusterDomain }: NodeNames): PodNames {

@@ -5,7 +5,7 @@
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Container, type Pod, dockerOptionsOf } from '@flotilla/api';
+import { type Container, type Pod } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import type { ContainerConfig, Image, NodeRuntime, PodSandboxConfig, RuntimeService } from '@flotilla/cri';
@@ -13,7 +13,7 @@ import { applyEdits } from '../../devices/container-edits.ts';
 import type { DeviceManager } from '../../devices/device-manager.ts';
 import type { NodeDescription } from '../../node/node-description.ts';
 import { readConfigObject } from '../../pod/config-objects.ts';
-import { probesFromImageHealthcheck, isFirst, withoutStaleImageVolumes } from '../../docker/image-settings.ts';
+import { isFirst } from '../../docker/image-settings.ts';
 import { podIdentityOf, podLogDirectory, podUidLabel } from '../../pod/pod-identity.ts';
 import { type SandboxView, sandboxView } from '../../pod/pod-view.ts';
 import { terminationMount } from '../../pod/termination-message.ts';
@@ -24,12 +24,13 @@ import type { Replicas } from '../../docker/replicas.ts';
 import { describeUserFiles, mayKeepIds } from '../../volume/user-files.ts';
 import { type ContainerInput, containerConfig, sandboxConfig } from './container-config.ts';
 import type { NodeDns } from './dns-config.ts';
-import { type DockerOptionsContext, findOtherNetwork, withProcessOptions } from '../../docker/container-options.ts';
+import { type DockerOptionsContext } from '../../docker/container-options.ts';
 import { containerEnvironment } from './environment.ts';
 import { hostsMount, podNames, type PodNames, sharedHostsMount, updateHostsFile } from './host-names.ts';
 import { withoutSecrets } from '../../pod/secret-references.ts';
 import { checkNonRoot } from './security-context.ts';
 import type { ServiceCache } from './service-variables.ts';
+import { imageHooks, networkHooks, runHooks } from '../../docker/hooks.ts';
 
 export interface RuntimeConfigs {
   /**
@@ -102,7 +103,7 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
   const prepare = (input: ContainerInput, image: Image | undefined): ContainerConfig => {
     try {
       const config = containerConfig(input);
-      const mounts = withoutStaleImageVolumes(input.pod, config.mounts, image);
+      const mounts = imageHooks.withoutStaleImageVolumes(input.pod, config.mounts, image);
       if (!plainProcesses) prepareMountPoints(mounts, input);
       return { ...config, mounts };
     } catch (error) {
@@ -133,7 +134,7 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
       });
       const edits = await options.devices.prepare(pod, container, signal);
       const variables = new Map([...Object.entries(edits.variables), ...ownVariables]);
-      const { network, owner } = (await findOtherNetwork(pod, options)) ?? {};
+      const { network, owner } = (await networkHooks.findOtherNetwork(pod, options)) ?? {};
       if (network && plainProcesses)
         throw new OperatingError(
           'CONTAINER_CONFIG',
@@ -146,12 +147,12 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
       const ofPod = request.sandboxConfig.linux?.security_context?.namespace_options;
       const namespaces = targetId === undefined ? undefined : { ...ofPod, pid: 'TARGET' as const, target_id: targetId };
       const input = { pod, container, attempt, imageRef, variables, volumes, volumeImages, ownMounts, namespaces };
-      const imageProbes = probesFromImageHealthcheck(pod, container, image);
+      const imageProbes = imageHooks.probesFromImageHealthcheck(pod, container, image);
       const config = prepare({ ...input, imageProbes, machineMemoryBytes: node.memoryBytes, seccompDefault }, image);
       const run = { imageId: image?.id, logPath: join(request.sandboxConfig.log_directory, config.log_path) };
       const keptLayer = isFirst(pod, container) ? await options.replicas.acquire(pod, run, signal) : undefined;
       return {
-        ...(await withProcessOptions(applyEdits(config, edits), { pod, container, signal }, options)),
+        ...(await runHooks.withProcessOptions(applyEdits(config, edits), { pod, container, signal }, options)),
         ...(network && { network }),
         ...(keptLayer !== undefined && { kept_layer: keptLayer }),
         ...(ownUser !== undefined && {
@@ -161,7 +162,7 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
     },
     async updateHosts({ namespace, name }) {
       for (const pod of options.listPods().filter(({ metadata }) => metadata.namespace === namespace)) {
-        if (dockerOptionsOf(pod).hostsFrom !== name) continue;
+        if (networkHooks.hostsSource(pod) !== name) continue;
         const addresses = await readAddresses(options.runtime, pod);
         if (addresses) updateHostsFile(hostsFileOf(pod, addresses));
       }

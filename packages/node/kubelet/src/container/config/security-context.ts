@@ -2,7 +2,7 @@
 import type { AppArmorProfile, Container, Pod, SeccompProfile } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { ContainerConfig, Image, SecurityProfile } from '@flotilla/cri';
-import { dockerUserName } from '../../docker/image-settings.ts';
+import { imageHooks } from '../../docker/hooks.ts';
 
 type SecurityContext = NonNullable<NonNullable<ContainerConfig['linux']>['security_context']>;
 
@@ -13,7 +13,7 @@ export function buildSecurityContext(
 ): SecurityContext {
   const ofPod = pod.spec.securityContext ?? {};
   const own = container.securityContext ?? {};
-  const username = dockerUserName(pod, container);
+  const username = imageHooks.userName(pod, container);
   const user = own.runAsUser ?? ofPod.runAsUser;
   const group = own.runAsGroup ?? ofPod.runAsGroup;
   const seccomp = profileOf(
