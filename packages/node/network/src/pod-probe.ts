@@ -62,6 +62,8 @@ export interface ProbeFailure {
 const attemptMs = 1_500;
 /** A target is reported as unreachable only after it has failed for at least this long and at least this many times. */
 const giveUpAfter = { ms: 4_000, attempts: 3 };
+/** How long `status` waits for the first answer of a name server, on a machine that may be offline. */
+const firstAnswerMs = 500;
 const pauseMs = 250;
 const noAnswer = 'no answer';
 
@@ -155,19 +157,23 @@ async function probeUpstream(
   const { upstream, dns, clock } = options;
   if (!upstream || !dns) return [];
   const name = `${randomUUID()}.example.com`;
-  const prepare = async (network: NetworkAccess, servers: readonly string[]): Promise<Attempt> => {
+  const prepare = async (network: NetworkAccess, servers: readonly string[], limitMs?: number): Promise<Attempt> => {
     const socket = await open(network);
     const ask = async (server: string): Promise<undefined> => {
-      const reason = await withinLimit(clock, (limit) => resolve(socket, { server, name, mayBeUnknown: true }, limit));
+      const reason = await withinLimit(
+        clock,
+        (limit) => resolve(socket, { server, name, mayBeUnknown: true }, limit),
+        limitMs,
+      );
       if (reason !== undefined) throw new Error(reason);
     };
     return () =>
       Promise.any(servers.map(ask)).catch(() => `no usable answer from ${servers.join(', ') || 'any server'}`);
   };
   const servers = upstream.servers.filter((server) => isIPv4(server));
-  const asNode = await prepare(ownNetwork, servers);
+  const [asNode, briefly] = [await prepare(ownNetwork, servers), await prepare(ownNetwork, servers, firstAnswerMs)];
   // One attempt suffices on a machine that is probably offline, where more would only delay every report.
-  const offline = upstream.hasAnswered ? undefined : await asNode();
+  const offline = upstream.hasAnswered ? undefined : await briefly();
   // After an abort, opening a socket would start the closed factory's helper process again.
   if (offline !== undefined || options.signal.aborted) return toFailures('node-dns', offline);
   const [asPod, directly] = await Promise.all([prepare(pod, [dns.server]), prepare(pod, servers)]);
@@ -213,10 +219,11 @@ function parseServer(server: string): DialTarget {
 async function withinLimit(
   clock: Clock,
   attempt: (limit: AbortSignal) => Promise<string | undefined>,
+  limitMs = attemptMs,
 ): Promise<string | undefined> {
   const over = new AbortController();
   // The extra 1 ms timer lets the event loop first process a response that arrived while this process was stalled.
-  const timer = clock.after(attemptMs, () => clock.after(1, () => over.abort()));
+  const timer = clock.after(limitMs, () => clock.after(1, () => over.abort()));
   try {
     return await attempt(over.signal);
   } catch (error) {
