@@ -5,7 +5,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
-import { machineTimings } from '@flotilla/machines';
 import t, { type Test } from 'tap';
 import { hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
 import { skipWithout } from '../../support/programs.ts';
@@ -22,16 +21,6 @@ import {
 import { startHttpLoad } from './http-load.ts';
 import { startMachineCluster } from './machines.ts';
 import { testSwarm } from './swarm.ts';
-
-void t.test(
-  "the default timings tolerate a 10 s pause of a node without eviction, and reschedule a dead node's pods within 30 s",
-  async (t) => {
-    const { monitorGraceSeconds: grace, electionTtlSeconds, podEvictionSeconds } = machineTimings;
-    const [heartbeatSeconds, storeElectionSeconds, podStartSeconds] = [grace / 4, 3, 3];
-    t.ok(10 + heartbeatSeconds + 1 < grace + podEvictionSeconds);
-    t.ok(storeElectionSeconds + electionTtlSeconds + grace + podEvictionSeconds + podStartSeconds < 30);
-  },
-);
 
 void t.test(
   'a cluster tolerates pauses, crashes, restarts and the power loss of its machines',

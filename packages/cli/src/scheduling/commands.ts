@@ -59,10 +59,10 @@ export function defineSimulate(command: Command, { screen, env, signal }: Progra
       const source = snapshot === undefined ? { kubeconfig: chooseKubeconfig({ ...flags, env }) } : { file: snapshot };
       const configFile = flags.schedulerConfig ?? (source.kubeconfig && findLocalSchedulerConfig(source.kubeconfig));
       const asksAll = filename === undefined && !compact && !failures;
-      const questions = [
+      const analyses = [
         ...(compact || asksAll ? (['compaction'] as const) : []),
         ...(failures || asksAll ? (['failures'] as const) : []),
       ];
-      say(await simulationText({ source, filename, namespace, questions, configFile, output, signal }));
+      say(await simulationText({ source, filename, namespace, analyses, configFile, output, signal }));
     });
 }

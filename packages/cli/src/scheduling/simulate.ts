@@ -25,7 +25,7 @@ import { OperatingError, errorMessageOf, isRecord, jsonText, seededRandomness } 
 import {
   type Change,
   type ClusterSnapshot,
-  type Question,
+  type Analysis,
   loadProfiles,
   readSnapshot,
   simulate,
@@ -40,7 +40,7 @@ export interface SimulateOptions {
   readonly source: { readonly kubeconfig: string } | { readonly file: string };
   readonly filename: string | undefined;
   readonly namespace: string;
-  readonly questions: readonly Question[];
+  readonly analyses: readonly Analysis[];
   /** The path of a KubeSchedulerConfiguration file, or undefined to use Kubernetes' defaults. */
   readonly configFile: string | undefined;
   readonly output: 'table' | 'picture' | 'json';
@@ -48,7 +48,7 @@ export interface SimulateOptions {
 }
 
 export async function simulationText(options: SimulateOptions): Promise<string> {
-  const { source, filename, namespace, questions, configFile, output, signal } = options;
+  const { source, filename, namespace, analyses, configFile, output, signal } = options;
   const there = 'file' in source ? objectsOf(source.file) : await objectsIn(source.kubeconfig, signal);
   const coming = filename === undefined ? [] : await defaulted(filename, namespace, there);
   const snapshot = snapshotWith(there, coming);
@@ -56,13 +56,13 @@ export async function simulationText(options: SimulateOptions): Promise<string> 
     throw new OperatingError('MANIFEST_INVALID', `${source.file} has no nodes`);
   }
   const change = await changeOf(coming, there, snapshot);
-  if (!change && questions.length === 0) {
+  if (!change && analyses.length === 0) {
     throw new OperatingError('MANIFEST_INVALID', `${filename} has no pods and nothing that makes pods`);
   }
   const simulation = await simulate({
     snapshot,
     change: change ?? { claims: [], replaced: [], pods: [], further: undefined },
-    questions,
+    analyses,
     profiles: await loadProfiles(snapshot, configFile),
     randomness: seededRandomness(1),
     most: mostFurtherPods,

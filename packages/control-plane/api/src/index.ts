@@ -14,7 +14,7 @@ export {
   resourceCheckType,
   resourceCheckValue,
 } from './expressions/library/authorizer.ts';
-export type { Answers, Decision, Question } from './expressions/library/authorizer.ts';
+export type { Answers, Decision, AuthorizationCheck } from './expressions/library/authorizer.ts';
 export { celValueToJson } from './expressions/patch-types.ts';
 export { parseAmounts, subtractAmounts, toResourceList, addAmounts } from './amounts.ts';
 export type { Amounts } from './amounts.ts';

@@ -56,7 +56,7 @@ export { schedulerOptionTable } from './options.ts';
 export { type SchedulingQueue, type SchedulingQueueOptions, createSchedulingQueue } from './queue/scheduling-queue.ts';
 export { type Compaction, type Packer, compact, createSchedulerPacker } from './simulation/compaction.ts';
 export type { Failure } from './simulation/failures.ts';
-export { type Change, type ComingPod, type Question, type Simulation, simulate } from './simulation/simulate.ts';
+export { type Change, type ComingPod, type Analysis, type Simulation, simulate } from './simulation/simulate.ts';
 export type { Outcome } from './simulation/simulated-scheduler.ts';
 export type { NodeUsage } from './simulation/usage.ts';
 export { type RunningScheduler, type StartSchedulerOptions, startScheduler } from './start.ts';

@@ -5,7 +5,7 @@
 import { fileURLToPath } from 'node:url';
 import type { KubeObject, Pod } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
-import { type Question, type Simulation, loadProfiles, simulate, buildSnapshot } from '@flotilla/scheduler';
+import { type Analysis, type Simulation, loadProfiles, simulate, buildSnapshot } from '@flotilla/scheduler';
 import t from 'tap';
 import { type PodDraft, node, pod } from './support/objects.ts';
 
@@ -21,14 +21,14 @@ function owned(name: string, draft: PodDraft, kind = 'ReplicaSet'): Pod {
 
 interface Asked {
   readonly coming?: readonly Pod[];
-  readonly questions?: readonly Question[];
+  readonly analyses?: readonly Analysis[];
   /** The name of a scheduler configuration in `cluster-configs/schedulers`. */
   readonly config?: string;
   readonly signal?: AbortSignal;
 }
 
 async function simulated(objects: readonly KubeObject[], asked: Asked): Promise<Simulation> {
-  const { coming = [], questions = [], config, signal = new AbortController().signal } = asked;
+  const { coming = [], analyses = [], config, signal = new AbortController().signal } = asked;
   const snapshot = buildSnapshot(objects);
   const file =
     config && fileURLToPath(new URL(`../../../../cluster-configs/schedulers/${config}.yaml`, import.meta.url));
@@ -39,18 +39,18 @@ async function simulated(objects: readonly KubeObject[], asked: Asked): Promise<
     further: undefined,
   };
   const profiles = await loadProfiles(snapshot, file);
-  return simulate({ snapshot, change, questions, profiles, randomness: seededRandomness(1), most: 0, signal });
+  return simulate({ snapshot, change, analyses, profiles, randomness: seededRandomness(1), most: 0, signal });
 }
 
 const compacted = async (objects: readonly KubeObject[], config?: string) =>
-  (await simulated(objects, { questions: ['compaction'], ...(config && { config }) })).compaction;
+  (await simulated(objects, { analyses: ['compaction'], ...(config && { config }) })).compaction;
 
 /**
  * Simulates every node and zone failure. Returns the pods that are left without a node, keyed by the name of the failed
  * node or zone.
  */
 async function stranded(objects: readonly KubeObject[]): Promise<Record<string, readonly string[]>> {
-  const { failures = [] } = await simulated(objects, { questions: ['failures'] });
+  const { failures = [] } = await simulated(objects, { analyses: ['failures'] });
   return Object.fromEntries(
     failures.map((one) => [one.name, one.stranded.map(({ pod }) => pod.replace('default/', ''))]),
   );
@@ -207,7 +207,7 @@ t.test(
   'aborting the signal of simulate cancels both the search for the minimum cluster size and the failure analysis',
   async (t) => {
     for (const question of ['compaction', 'failures'] as const) {
-      await t.rejects(simulated([node('a')], { questions: [question], signal: AbortSignal.abort() }), /aborted/);
+      await t.rejects(simulated([node('a')], { analyses: [question], signal: AbortSignal.abort() }), /aborted/);
     }
   },
 );

@@ -15,7 +15,7 @@ void t.test(
         return instance;
       },
     });
-    const usual = { kind: 'usual', summary: 'a daemon', load: refuse, plan: () => [{ options: {} }] };
+    const usual = { kind: 'usual', isDaemon: true as const, load: refuse, plan: () => [{ options: {} }] };
     const entries = [usual, { ...usual, kind: 'extra', runsOnDemand: true } as const];
     const spec = ephemeralSpec({ store: { type: 'memory' }, controllers: [], nodes: 0 }, '/none');
     let changes = 0;

@@ -258,7 +258,7 @@ void t.test("an ingress controller's workers get its flags, and their starts and
   override(t, process, 'cpuUsage', () => ({ user: 3_000, system: 1_000 }));
   t.equal(invoke('workers', 'cpuMs'), 4);
   invoke('workers', 'startWorker', 'w');
-  const args = ['flotilla.js', 'ingress', /"http-port":81,.*"worker":true/];
+  const args = [process.argv[1], 'ingress', /"http-port":81,.*"worker":true/];
   t.match(options('process'), { retriesStart: true, spec: { name: 'w', command: process.execPath, args } });
   for (const event of [{ type: 'ready' }, { type: 'ended', how: 'was killed' }]) invoke('process', 'onEvent', event);
   t.strictSame(logger.lines, [

@@ -11,7 +11,7 @@ import { store } from '../../../../state-store/store-server/dist/daemon/daemon.j
 import { readKubeletConfig } from '../../../../node/kubelet/dist/daemon/config-file.js';
 import { openRuntime, reopenRuntime } from '../../../../node/kubelet/dist/daemon/runtime.js';
 import { chooseRuntime } from '../../../../node/kubelet/dist/daemon/daemon.js';
-import { daemon as kubelet } from '../../dist/programs/kubelet.js';
+import { daemon as kubelet, kubeletHost } from '../../dist/programs/kubelet.js';
 import { type Daemon, daemonOptions } from '@flotilla/base/daemon';
 import { startComponent } from '../../dist/manager/component.js';
 import { loadComponent } from '../../dist/plan/catalog.js';
@@ -168,14 +168,11 @@ void t.test(
       choose('--kubeconfig=/k --bootstrap-kubeconfig=/b --cert-dir=/c --tls-private-key-file=/t').privatePaths,
       ['/root', '/k', '/b', '/c', '/t'],
     );
-    t.strictSame(choose('--cluster-state-dir=/base/c').privatePaths, [
-      '/root',
-      '/base/c',
-      '/base',
-      '/base/c',
-      '/xdg/flotilla/projects',
-    ]);
-    t.strictSame([choose('').statePaths, choose(`--cluster-state-dir=${machine}`).statePaths], [[], []]);
+    t.strictSame(
+      choose('--cluster-state-dir=/base/c', { statePaths: kubeletHost.listStatePaths('/base/c') }).privatePaths,
+      ['/root', '/base/c', '/base', '/base/c', '/xdg/flotilla/projects'],
+    );
+    t.strictSame(kubeletHost.listStatePaths(machine), []);
     for (const line of [
       '--node-ip=10.0.0.5,fd00::5',
       '--pod-cidr=10.1.0.0/24,fd01::/64',

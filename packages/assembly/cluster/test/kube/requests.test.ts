@@ -148,3 +148,16 @@ void t.test("applyUnlessOutdated never replaces the content of another server's 
   t.equal(await describeFailure(applyOver(undefined)), 'HTTP_403: refused');
   t.strictSame(writes, []);
 });
+
+void t.test('discoverResources needs two requests if the server aggregates its discovery documents', async (t) => {
+  const { connection, bodies } = createKubeBench();
+  const pods = { resource: 'pods', singularResource: 'pod', responseKind: { kind: 'Pod' }, scope: 'Namespaced' };
+  const sets = { resource: 'sets', responseKind: { kind: 'AppSet' }, scope: 'Cluster', shortNames: ['as'] };
+  bodies.clear();
+  bodies.set('/api', { items: [{ metadata: {}, versions: [{ version: 'v1', resources: [pods] }] }] });
+  bodies.set('/apis', { items: [{ metadata: { name: 'apps' }, versions: [{ version: 'v2', resources: [sets] }] }] });
+  t.hasStrict(await discoverResources(connection), [
+    { group: '', version: 'v1', kind: 'Pod', plural: 'pods', singular: 'pod', namespaced: true },
+    { group: 'apps', version: 'v2', kind: 'AppSet', shortNames: ['as'], namespaced: false },
+  ]);
+});

@@ -2,6 +2,7 @@
 import type { KubeConnection, KubeRequest, KubeResponse } from '@flotilla/api-client/raw-connection';
 
 const discovery = {
+  '/api': { versions: ['v1'] },
   '/apis': {
     groups: [
       {

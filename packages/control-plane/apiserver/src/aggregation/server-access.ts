@@ -31,7 +31,7 @@ export interface ServerAccess {
    * Returns true if the header is an identity header, which the aggregated server trusts when it comes from the front
    * proxy.
    */
-  readonly isBelieved: (header: string) => boolean;
+  readonly isIdentityHeader: (header: string) => boolean;
   /**
    * Fetches the JSON at a path of the aggregated server, as a member of `system:masters`.
    * @throws OperatingError if the request fails or times out.
@@ -63,7 +63,7 @@ export function serverAccess(
     host,
     port,
     agent,
-    isBelieved: (header) => frontProxy !== undefined && namesUser(header, frontProxy),
+    isIdentityHeader: (header) => frontProxy !== undefined && namesUser(header, frontProxy),
     ask: (path) =>
       askJson({
         method: 'GET',

@@ -98,7 +98,7 @@ function resourceAttributes(
 
 async function passOn({ access, isAvailable }: AggregatedApi, path: string, exchange: Exchange): Promise<StreamAnswer> {
   if (!isAvailable) throw serviceUnavailable('service unavailable');
-  const { host, port, agent, isBelieved } = access;
+  const { host, port, agent, isIdentityHeader } = access;
   const destination = { host, port, path: `${path}${exchange.url.search}`, headers: userHeaders(exchange.user) };
-  return forwardRequest(exchange, { scheme: 'https', ...destination, agent, isBelieved, rejectsRedirects: true });
+  return forwardRequest(exchange, { scheme: 'https', ...destination, agent, isIdentityHeader, rejectsRedirects: true });
 }

@@ -58,11 +58,11 @@ export function resourceAttributes(path: ResourcePath, method: string, query: UR
 }
 
 /** These subresources are always authorized as `create`, although WebSocket clients must send GET. */
-const doneByAsking: ReadonlySet<string> = new Set(['attach', 'exec', 'portforward']);
+const connectSubresources: ReadonlySet<string> = new Set(['attach', 'exec', 'portforward']);
 
 function verbOf(path: ResourcePath, method: string, query: URLSearchParams): RequestVerb {
   const { name, subresource, isOldWatch } = path;
-  if (doneByAsking.has(subresource)) return 'create';
+  if (connectSubresources.has(subresource)) return 'create';
   if (isOldWatch && method !== 'GET') throw methodNotAllowed(groupResourceOf(path), method);
   if (subresource === 'proxy' && method === 'OPTIONS') return 'get';
   switch (method) {

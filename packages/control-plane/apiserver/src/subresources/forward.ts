@@ -20,7 +20,7 @@ export interface Destination extends Omit<RequestOptions, 'headers'> {
    * Returns true if the backend trusts this header as coming from the API server. A client's header with that name is
    * not forwarded.
    */
-  readonly isBelieved?: (header: string) => boolean;
+  readonly isIdentityHeader?: (header: string) => boolean;
   /**
    * If true, a redirect from the backend is rejected for every request. Default: redirects are rejected only for
    * upgrade requests.
@@ -59,14 +59,14 @@ const userHeader = /^(impersonate-|x-remote-(user|uid|group|extra-))/;
 export async function forwardRequest(exchange: Exchange, destination: Destination): Promise<StreamAnswer> {
   const { request, method, signal } = exchange;
   const isUpgrade = isTakenOver(request);
-  const { scheme, headers, isBelieved, rejectsRedirects = false, ...options } = destination;
+  const { scheme, headers, isIdentityHeader, rejectsRedirects = false, ...options } = destination;
   const open = (): ClientRequest =>
     (scheme === 'https' ? httpsRequest : httpRequest)({
       ...options,
       method,
       signal,
       headers: {
-        ...passedOn(request.headers, isBelieved),
+        ...passedOn(request.headers, isIdentityHeader),
         ...headers,
         ...(isUpgrade && { connection: 'Upgrade', upgrade: request.headers.upgrade }),
       },
@@ -130,10 +130,10 @@ function unreachable(error: unknown): never {
   throw serviceUnavailable(`error trying to reach service: ${errorMessageOf(error)}`);
 }
 
-function passedOn(headers: IncomingHttpHeaders, isBelieved?: Destination['isBelieved']): Headers {
+function passedOn(headers: IncomingHttpHeaders, isIdentityHeader?: Destination['isIdentityHeader']): Headers {
   return Object.fromEntries(
     Object.entries(headers).flatMap(([name, value]) =>
-      value === undefined || ownHeaders.has(name) || userHeader.test(name) || isBelieved?.(name) === true
+      value === undefined || ownHeaders.has(name) || userHeader.test(name) || isIdentityHeader?.(name) === true
         ? []
         : [[name, value] as const],
     ),

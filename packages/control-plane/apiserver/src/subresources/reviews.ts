@@ -81,7 +81,7 @@ function answering<T extends KubeObject>(
   };
 }
 
-type Question = SelfSubjectAccessReview['spec'];
+type AccessReviewSpec = SelfSubjectAccessReview['spec'];
 
 /**
  * Returns true if the requirement is `In` or `NotIn` with exactly one value, the only form that a field selector can
@@ -104,7 +104,7 @@ function isLabelSelector(text: string): boolean {
  * Returns a message for each selector of an access review that cannot be fully parsed. Ignoring such a selector is
  * safe, because the review then checks for broader access.
  */
-function selectorProblems({ resourceAttributes: asked }: Question): readonly string[] {
+function selectorProblems({ resourceAttributes: asked }: AccessReviewSpec): readonly string[] {
   const { fieldSelector: fields = {}, labelSelector: labels = {} } = asked ?? {};
   const isLabelOperator = ({ operator }: LabelSelectorRequirement): boolean =>
     ['In', 'NotIn', 'Exists', 'DoesNotExist'].includes(operator);
@@ -134,7 +134,7 @@ function checkAccessReview(review: SubjectAccessReview, { kind }: Target): void 
   if (errors.length > 0) throw invalidObject(kind, '', errors);
 }
 
-function attributesOf({ resourceAttributes: asked, nonResourceAttributes: path }: Question): Attributes {
+function attributesOf({ resourceAttributes: asked, nonResourceAttributes: path }: AccessReviewSpec): Attributes {
   if (!asked) return { type: 'path', verb: path?.verb ?? '', path: path?.path ?? '' };
   const { verb = '', group = '', version = '', resource = '', subresource = '', namespace = '', name = '' } = asked;
   const fields = (asked.fieldSelector?.requirements ?? [])
@@ -152,7 +152,7 @@ function userInfo({ name: username, uid, groups, extra }: User): UserInfo {
 export function reviewHandlers({ authenticator, authorizer, clock }: ReviewOptions): SubresourceHandlers {
   const access = async (
     user: User,
-    question: Question,
+    question: AccessReviewSpec,
     signal: AbortSignal,
   ): Promise<SubjectAccessReview['status']> => {
     const { verdict, reason, problem } = await authorizer.allows(user, attributesOf(question), signal);

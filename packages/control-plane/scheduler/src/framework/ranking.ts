@@ -1,11 +1,11 @@
 /**
- * Stores a score for each row of the node table, and finds the rows with the highest score (the leaders) without
+ * Stores a score for each row of the node table, and finds the rows with the highest score without
  * scanning all rows. The scores are the leaves of a binary tree. Each position in the tree holds the highest score in
  * its subtree and the number of rows with that score:
  *
  *                  9 ×2
  *         9 ×1              9 ×1
- *     7 ×1    9 ×1      9 ×1    3 ×1        rows 0 to 3; the leaders are rows 1 and 2
+ *     7 ×1    9 ×1      9 ×1    3 ×1        rows 0 to 3; the top rows are rows 1 and 2
  *
  * The tree is stored in arrays. The root is at position 1, and the children of position p are at 2p and 2p + 1.
  */
@@ -32,15 +32,15 @@ export class Ranking {
   }
 
   /** The number of rows that are tied for the highest score. */
-  get leaders(): number {
+  get topCount(): number {
     return this.#equals[root] ?? 0;
   }
 
   /**
    * Returns one of the rows that are tied for the highest score.
-   * @param index which of the tied rows to return, from 0 to `leaders - 1`, in row order
+   * @param index which of the tied rows to return, from 0 to `topCount - 1`, in row order
    */
-  leader(index: number): number {
+  topRow(index: number): number {
     let place = root;
     let rest = index;
     while (place < this.capacity) {

@@ -34,13 +34,13 @@ export interface CyclesInput {
 type AskedFilters = Extract<PreparedFilters, { readonly outcome: 'ask' }>;
 
 /** The pod and the filter state of one scheduling cycle. */
-interface Question {
+interface CycleState {
   readonly pod: Pod;
   /**
    * The cached results of the plugins that implement `signature`. Undefined if the pod's results are not cached, in
    * which case `prepared` includes those plugins too.
    */
-  readonly answers: NodeResultCache | undefined;
+  readonly results: NodeResultCache | undefined;
   readonly prepared: PreparedFilters;
   readonly stopwatch: Stopwatch | undefined;
 }
@@ -60,31 +60,31 @@ const noRows = new Int32Array(0);
 export class SchedulingCycles {
   readonly #input: CyclesInput;
   readonly #plugins: readonly AnyPlugin[];
-  readonly #byThemselves: readonly Required<WeightedPlugin>[];
+  readonly #signedPlugins: readonly Required<WeightedPlugin>[];
   readonly #others: readonly Required<WeightedPlugin>[];
   /** The filter plugins that do not implement `signature`, so their results are not cached. */
   readonly #otherFilters: readonly AnyPlugin[];
-  readonly #answers = createBoundedMap<string, NodeResultCache>(keptSignatures);
+  readonly #results = createBoundedMap<string, NodeResultCache>(keptSignatures);
   readonly #feasibleNodes = new FeasibleNodes();
 
   constructor(input: CyclesInput) {
     const { plugins } = input.profile;
     this.#input = input;
     this.#plugins = plugins.map(({ plugin }) => plugin);
-    this.#byThemselves = plugins.filter(({ plugin }) => plugin.signature);
+    this.#signedPlugins = plugins.filter(({ plugin }) => plugin.signature);
     this.#others = plugins.filter(({ plugin }) => !plugin.signature);
     this.#otherFilters = pluginsOf(this.#others).filter(({ preFilter, filter }) => preFilter ?? filter);
   }
 
   run(pod: Pod, stopwatch?: Stopwatch): CycleResult {
-    const result = this.#answer(this.#questionOf(pod, stopwatch));
+    const result = this.#runCycle(this.#beginCycle(pod, stopwatch));
     stopwatch?.turnTo(undefined);
     return result;
   }
 
-  #answer(question: Question): CycleResult {
+  #runCycle(cycle: CycleState): CycleResult {
     const { nodes, nominations } = this.#input;
-    const { pod, answers, prepared, stopwatch } = question;
+    const { pod, results, prepared, stopwatch } = cycle;
     /**
      * The rejections of nodes that are infeasible only because other pods are nominated to them, keyed by node table
      * row.
@@ -97,7 +97,7 @@ export class SchedulingCycles {
       return !rejection;
     };
     const own = nodes.rowOf(nominations.nodeOf(keyOf(pod)) ?? '');
-    const row = own !== undefined && fits(question, nodes, own) && isFree(own) ? own : this.#best(question, isFree);
+    const row = own !== undefined && fits(cycle, nodes, own) && isFree(own) ? own : this.#best(cycle, isFree);
     if (row !== undefined) return { outcome: 'fits', node: nodes.nameOf(row) };
     if (prepared.outcome === 'ask') stopwatch?.turnTo('Filter');
     const diagnosis =
@@ -105,7 +105,7 @@ export class SchedulingCycles {
         ? diagnosisOfAll(nodes, prepared.rejection)
         : diagnoseRejections(
             nodes,
-            (at) => nominated.get(at) ?? answers?.rejection(at) ?? runFilters(prepared.filters, pod, nodes, at),
+            (at) => nominated.get(at) ?? results?.rejection(at) ?? runFilters(prepared.filters, pod, nodes, at),
           );
     return { outcome: 'unschedulable', diagnosis };
   }
@@ -116,7 +116,7 @@ export class SchedulingCycles {
    */
   checkFor(pod: Pod): (row: number) => PluginRejection | undefined {
     const { nodes, nominations } = this.#input;
-    const own = prepareFilters(pod, nodes, pluginsOf(this.#byThemselves));
+    const own = prepareFilters(pod, nodes, pluginsOf(this.#signedPlugins));
     const check = (row: number): PluginRejection | undefined => {
       const rejection = askPrepared(own, pod, nodes, row);
       // The uncached plugins compute their preFilter state from the whole node table, which may have changed, so
@@ -138,30 +138,30 @@ export class SchedulingCycles {
     };
   }
 
-  #questionOf(pod: Pod, stopwatch: Stopwatch | undefined): Question {
+  #beginCycle(pod: Pod, stopwatch: Stopwatch | undefined): CycleState {
     stopwatch?.turnTo('PreFilter');
-    const answers = this.#answersFor(pod);
-    const prepared = prepareFilters(pod, this.#input.nodes, answers ? this.#otherFilters : this.#plugins);
+    const results = this.#cachedResultsFor(pod);
+    const prepared = prepareFilters(pod, this.#input.nodes, results ? this.#otherFilters : this.#plugins);
     if (prepared.outcome === 'ask') stopwatch?.turnTo('Filter');
-    answers?.refresh();
-    return { pod, answers, prepared, stopwatch };
+    results?.refresh();
+    return { pod, results, prepared, stopwatch };
   }
 
-  #answersFor(pod: Pod): NodeResultCache | undefined {
+  #cachedResultsFor(pod: Pod): NodeResultCache | undefined {
     const { nodes } = this.#input;
     let signature = '';
-    for (const { plugin } of this.#byThemselves) {
+    for (const { plugin } of this.#signedPlugins) {
       const part = plugin.signature?.(pod, nodes);
       if (part === undefined) return undefined;
       signature += `${part}\n`;
     }
-    const known = this.#answers.get(signature);
+    const known = this.#results.get(signature);
     if (known) return known;
-    const prepared = prepareFilters(pod, nodes, pluginsOf(this.#byThemselves));
+    const prepared = prepareFilters(pod, nodes, pluginsOf(this.#signedPlugins));
     if (prepared.outcome === 'rejected' || prepared.rows) return undefined;
-    const scorers = prepareScorers(pod, nodes, this.#byThemselves, () => noRows);
+    const scorers = prepareScorers(pod, nodes, this.#signedPlugins, () => noRows);
     const made = new NodeResultCache({ pod, nodes, filters: prepared.filters, scorers });
-    this.#answers.set(signature, made);
+    this.#results.set(signature, made);
     return made;
   }
 
@@ -169,27 +169,24 @@ export class SchedulingCycles {
    * Returns the row of the highest-scoring node that passes the filters and `isFree` (the check against nominated
    * pods), or undefined if there is no such node.
    */
-  #best(question: Question, isFree: (row: number) => boolean): number | undefined {
+  #best(cycle: CycleState, isFree: (row: number) => boolean): number | undefined {
     const { nodes, profile, randomness } = this.#input;
-    const { pod, answers, prepared, stopwatch } = question;
+    const { pod, results, prepared, stopwatch } = cycle;
     if (prepared.outcome === 'rejected') return undefined;
     const feasibleNodes = this.#feasibleNodes;
     let fitting: Int32Array | undefined;
-    const rows = (): Int32Array => (fitting ??= this.#enterFitting(question, prepared));
+    const rows = (): Int32Array => (fitting ??= this.#enterFitting(cycle, prepared));
     stopwatch?.turnTo('PreScore');
-    const scorers = prepareScorers(pod, nodes, answers ? this.#others : profile.plugins, rows);
+    const scorers = prepareScorers(pod, nodes, results ? this.#others : profile.plugins, rows);
     stopwatch?.turnTo('Score');
-    const raw = answers?.raw ?? [];
+    const raw = results?.raw ?? [];
     // Fast path: a top node of the cached ranking is a best node overall if it also passes the uncached filters and no
     // uncached scorer prefers another node.
-    if (answers && raw.length === 0 && scorers.every(({ plugin }) => plugin.isUnbeaten)) {
+    if (results && raw.length === 0 && scorers.every(({ plugin }) => plugin.isUnbeaten)) {
       const isUnbeaten = (row: number): boolean =>
         scorers.every(({ plugin, state }) => plugin.isUnbeaten?.(row, state));
-      const leader = this.#leader(
-        answers.ranking,
-        (row) => fits(question, nodes, row) && isUnbeaten(row) && isFree(row),
-      );
-      if (leader !== undefined) return leader;
+      const topRow = this.#topRow(results.ranking, (row) => fits(cycle, nodes, row) && isUnbeaten(row) && isFree(row));
+      if (topRow !== undefined) return topRow;
     }
     if (rows().length === 0) return undefined;
     for (const column of raw) feasibleNodes.add(column, (all, scores) => pick(column.byRow, all, scores));
@@ -205,10 +202,10 @@ export class SchedulingCycles {
    * Picks top-ranked nodes at random until `willDo` accepts one, and returns its row. Every acceptable node is equally
    * likely. Returns undefined if none was accepted within a limited number of picks.
    */
-  #leader(ranking: Ranking, willDo: (row: number) => boolean): number | undefined {
-    const { leaders } = ranking;
-    for (let draws = Math.min(leaders, drawsMax); draws > 0; draws--) {
-      const row = ranking.leader(drawBelow(leaders, this.#input.randomness));
+  #topRow(ranking: Ranking, willDo: (row: number) => boolean): number | undefined {
+    const { topCount } = ranking;
+    for (let draws = Math.min(topCount, drawsMax); draws > 0; draws--) {
+      const row = ranking.topRow(drawBelow(topCount, this.#input.randomness));
       if (willDo(row)) return row;
     }
     return undefined;
@@ -219,11 +216,11 @@ export class SchedulingCycles {
    * score.
    * @returns the rows of the feasible nodes
    */
-  #enterFitting({ pod, answers, stopwatch }: Question, { filters, rows }: AskedFilters): Int32Array {
+  #enterFitting({ pod, results, stopwatch }: CycleState, { filters, rows }: AskedFilters): Int32Array {
     const interrupted = stopwatch?.turnTo('Filter');
     const { nodes } = this.#input;
     const feasibleNodes = this.#feasibleNodes;
-    const kept = answers?.ranking.scores;
+    const kept = results?.ranking.scores;
     const named = rows && Int32Array.from(rows).sort();
     const count = named?.length ?? nodes.rowsEnd;
     feasibleNodes.begin(count);
@@ -248,8 +245,8 @@ function askPrepared(prepared: PreparedFilters, pod: Pod, nodes: NodeTable, row:
  * Returns true if the pod passes both the cached and the uncached filters on a node.
  * @param row a row that has a Node object
  */
-function fits({ pod, answers, prepared }: Question, nodes: NodeTable, row: number): boolean {
-  if (prepared.outcome === 'rejected' || answers?.rejection(row)) return false;
+function fits({ pod, results, prepared }: CycleState, nodes: NodeTable, row: number): boolean {
+  if (prepared.outcome === 'rejected' || results?.rejection(row)) return false;
   return passes(prepared.filters, pod, nodes, row);
 }
 

@@ -46,7 +46,7 @@ export interface Change {
   readonly further: ((index: number) => ComingPod) | undefined;
 }
 
-export type Question = 'compaction' | 'failures';
+export type Analysis = 'compaction' | 'failures';
 
 export interface SimulationInput extends SchedulerSetup {
   /**
@@ -55,7 +55,7 @@ export interface SimulationInput extends SchedulerSetup {
    */
   readonly snapshot: ClusterSnapshot;
   readonly change: Change;
-  readonly questions: readonly Question[];
+  readonly analyses: readonly Analysis[];
   /** The maximum number of additional pods to try when computing `Simulation.more`. */
   readonly most: number;
   readonly signal: AbortSignal;
@@ -84,12 +84,12 @@ export interface Simulation {
  * @throws OperatingError `INVALID_OPTIONS` if a pod's `schedulerName` matches no profile
  */
 export async function simulate(input: SimulationInput): Promise<Simulation> {
-  const { snapshot, change, questions, most, signal } = input;
+  const { snapshot, change, analyses, most, signal } = input;
   const volumes = new SimulatedVolumes(snapshot);
   for (const claim of [...change.claims, ...change.pods.flatMap(({ claims }) => claims)]) volumes.addClaim(claim);
   // Run compaction (the search for the smallest number of nodes that fits the workload) before any pod is placed,
   // because placing a pod ties its new volumes to a node.
-  const compaction = questions.includes('compaction')
+  const compaction = analyses.includes('compaction')
     ? await compact({ ...input, ...cellAfter(input), pack: createSchedulerPacker(input) })
     : undefined;
 
@@ -105,7 +105,7 @@ export async function simulate(input: SimulationInput): Promise<Simulation> {
     ...placeAll(change.pods, scheduler, placed),
     usage: computeNodeUsage(nodes),
     compaction,
-    failures: questions.includes('failures') ? await simulateFailures(scheduler, signal) : undefined,
+    failures: analyses.includes('failures') ? await simulateFailures(scheduler, signal) : undefined,
   };
   if (!change.further) return { ...answers, more: undefined };
   let more = 0;

@@ -33,7 +33,7 @@ async function simulateV8(t: Test, version: number, env: NodeJS.ProcessEnv = {})
     return { observe: () => observers.push(callback) };
   });
   syncBuiltinESMExports();
-  const url = new URL(`../../dist/components/v8-flags.js?${version}`, import.meta.url);
+  const url = new URL(`../../dist/daemon/v8-flags.js?${version}`, import.meta.url);
   return {
     tuning: (await import(url.href)) as typeof V8Flags,
     heap,

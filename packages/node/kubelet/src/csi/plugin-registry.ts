@@ -190,7 +190,7 @@ function checkTopology({ topology }: DriverInfo, { metadata }: Node): void {
   }
 }
 
-interface Question {
+interface NodeInfoCall {
   readonly name: string;
   readonly driver: DriverClient;
   readonly signal: AbortSignal;
@@ -198,7 +198,7 @@ interface Question {
 
 async function describe(
   { client, clock }: PluginRegistryOptions,
-  { name, driver, signal }: Question,
+  { name, driver, signal }: NodeInfoCall,
 ): Promise<Pick<Plugin, 'info' | 'askAtMs'>> {
   const answer = await driver.call('NodeGetInfo', {});
   if (answer.node_id === '') throw new OperatingError('PLUGIN_REJECTED', 'NodeGetInfo returned no node id');

@@ -32,7 +32,7 @@ import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.t
 const { string } = parameters;
 
 /** An authorization check, for either a path or a resource. */
-export interface Question {
+export interface AuthorizationCheck {
   /** The ServiceAccount whose permissions are checked. If it is undefined, the user who sent the request is checked. */
   readonly serviceAccount?: { readonly namespace: string; readonly name: string };
   readonly verb: string;
@@ -57,12 +57,12 @@ export interface Decision {
  * A function that looks up the decision for an authorization check.
  * @returns undefined if the decision is not known yet
  */
-export type Answers = (question: Question) => Decision | undefined;
+export type Answers = (question: AuthorizationCheck) => Decision | undefined;
 
 /** Thrown by `check` if the decision is not known yet. */
 export class PendingDecision extends Error {
-  readonly question: Question;
-  constructor(question: Question) {
+  readonly question: AuthorizationCheck;
+  constructor(question: AuthorizationCheck) {
     super('the decision for an authorization check is not available yet');
     this.question = question;
   }
@@ -71,7 +71,7 @@ export class PendingDecision extends Error {
 /** An authorization check that an expression is still building, before it calls `check`. */
 interface Draft {
   readonly answers: Answers;
-  readonly question: Omit<Question, 'verb'>;
+  readonly question: Omit<AuthorizationCheck, 'verb'>;
 }
 
 const prefix = 'kubernetes.authorization';
@@ -93,10 +93,10 @@ export const authorizerValue = (answers: Answers): Opaque => draftOf(authorizer,
  * Returns the value of the CEL variable `authorizer.requestResource`, which is a check that is preset to the request's
  * resource.
  */
-export const resourceCheckValue = (answers: Answers, question: Omit<Question, 'verb'>): Opaque =>
+export const resourceCheckValue = (answers: Answers, question: Omit<AuthorizationCheck, 'verb'>): Opaque =>
   draftOf(resourceCheck, { answers, question });
 
-type Part = Exclude<keyof Question, 'serviceAccount' | 'verb'>;
+type Part = Exclude<keyof AuthorizationCheck, 'serviceAccount' | 'verb'>;
 
 /** Defines a CEL builder method that sets one attribute of an authorization check, such as `namespace`. */
 function part(from: typeof authorizer, to: typeof authorizer, name: Part, cost: CostModel = constantCost(1)): Overload {
@@ -120,7 +120,7 @@ function ask(from: typeof authorizer): Overload {
     cost: constantCost(350_000),
     run([value, verb]) {
       const { answers, question } = from.contentOf(value);
-      const asked: Question = { ...question, verb };
+      const asked: AuthorizationCheck = { ...question, verb };
       const answer = answers(asked);
       if (!answer) throw new PendingDecision(asked);
       return decision.make(answer, answer);

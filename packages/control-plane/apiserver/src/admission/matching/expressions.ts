@@ -5,7 +5,7 @@
 import {
   type Decision,
   type Kind,
-  type Question,
+  type AuthorizationCheck,
   PendingDecision,
   authorizerValue,
   resourceCheckValue,
@@ -46,7 +46,7 @@ interface EvaluationContext {
   readonly variables?: ReadonlyMap<string, Compiled>;
 }
 
-async function decide(allows: Allows, user: User, question: Question): Promise<Decision> {
+async function decide(allows: Allows, user: User, question: AuthorizationCheck): Promise<Decision> {
   const { serviceAccount, verb, group = '', resource = '', subresource = '', namespace = '', name = '' } = question;
   const who = serviceAccount ? accountUser(serviceAccount, {}) : user;
   const path = question.path === undefined ? {} : { path: question.path };
@@ -65,7 +65,7 @@ function isFailure(value: Value): value is Extract<Value, { readonly kind: 'fail
 async function valuesOf(
   attributes: AdmissionAttributes,
   kind: Kind,
-  answers: (question: Question) => Decision | undefined,
+  answers: (question: AuthorizationCheck) => Decision | undefined,
 ) {
   const { object, oldObject, ...request } = await admissionRequest(attributes, kind);
   const { resource, subresource, namespace, name } = attributes;

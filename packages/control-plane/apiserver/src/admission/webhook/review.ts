@@ -68,7 +68,7 @@ function readAnswer(review: unknown, { version, uid }: { readonly version: strin
   };
 }
 
-interface Question {
+interface WebhookRequest {
   readonly attributes: AdmissionAttributes;
   readonly kind: Kind;
 }
@@ -77,7 +77,7 @@ interface Question {
  * Calls an admission webhook and returns its response.
  * @throws Error if the call fails or the response is invalid.
  */
-export type AskWebhook = (webhook: Webhook, question: Question, reader: ClusterReader) => Promise<Answer>;
+export type AskWebhook = (webhook: Webhook, question: WebhookRequest, reader: ClusterReader) => Promise<Answer>;
 
 export function webhookCaller(type: StepType, client: WebhookClient, metrics: AdmissionMetrics): AskWebhook {
   return (webhook, question, reader) => {
@@ -89,7 +89,7 @@ export function webhookCaller(type: StepType, client: WebhookClient, metrics: Ad
 
 async function askWebhook(
   webhook: Webhook,
-  { attributes, kind }: Question,
+  { attributes, kind }: WebhookRequest,
   post: (call: WebhookCall) => Promise<unknown>,
 ): Promise<Answer> {
   const version = webhook.admissionReviewVersions.find((one) => one === 'v1' || one === 'v1beta1') ?? 'v1';
