@@ -33,6 +33,7 @@ export interface Row {
     | 'at rest'
     | 'direct'
     | 'grpc-js'
+    | 'node'
     | '10 services'
     | 'without the flag';
   readonly unit: 'µs' | 'ms' | 'times' | 's' | 'MiB' | '%' | '% of a core' | '/s' | 'MB/s';

@@ -5,12 +5,10 @@ import type { Benchmark } from './benchmark.ts';
 
 export const catalog: Readonly<Record<string, () => Promise<{ readonly benchmark: Benchmark }>>> = {
   ready: () => import('./ready.ts'),
-  apply: () => import('./apply.ts'),
+  commands: () => import('./commands.ts'),
   build: () => import('./build.ts'),
   failover: () => import('./failover.ts'),
-  memory: () => import('./memory.ts'),
   idle: () => import('./idle.ts'),
-  stop: () => import('./stop.ts'),
   namespace: () => import('./controllers/namespace.ts'),
   'idle-controllers': () => import('./controllers/idle.ts'),
   'hand-over': () => import('./controllers/hand-over.ts'),

@@ -163,5 +163,6 @@ export function markdown(lines: readonly (readonly string[])[], rightAligned: Re
 
 export function writePass(file: string, pass: Pass): void {
   mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(file, `${JSON.stringify(pass, roundNumber, 1)}\n`);
+  const rows = pass.rows.map((row) => ({ ...row, usage: undefined, generatorCpuSeconds: undefined }));
+  writeFileSync(file, `${JSON.stringify({ ...pass, rows }, roundNumber, 1)}\n`);
 }
