@@ -135,6 +135,7 @@ export const machineConfigDescriptions: KeyDescriptions = {
 };
 
 export const registriesDescriptions: KeyDescriptions = {
+  'mirrors.HOST.rewrite': "Maps a regular expression for a repository's name to its name at the mirror, in Go's syntax",
   'mirrors.HOST.endpoint':
     'The list of URLs that are tried in order before the registry itself. The `HOST` `*` matches every registry without an entry.',
   'configs.HOST.auth.username': 'The user name for the registry.',
