@@ -8,7 +8,7 @@ import { buffer } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { errorMessageOf } from '@flotilla/base';
 import { needs } from '@flotilla/base/test/support/machine-abilities';
-import { sampled } from '@flotilla/base/test/support/test-run';
+import { sampledTests } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import { temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
 import { createHurriedClock, createImage, createIndex, openLibrary, signal } from '@flotilla/oci/test/support/library';
@@ -89,8 +89,8 @@ const withContainerd = { skip: missingTools('containerd', 'ctr') || needs('other
 
 await t.test('Flotilla pulls wherever containerd does, with no more counted requests', withContainerd, async (t) => {
   const socket = await startContainerd(t);
-  for (const habits of [...withOutages, ...sampled(combinations, 23)]) {
-    await t.test(Object.values(habits).join(', '), async (t) => {
+  for (const [habits, options] of [...sampledTests(withOutages, 1), ...sampledTests(combinations, 23)]) {
+    await t.test(Object.values(habits).join(', '), options, async (t) => {
       const flags = ['--plain-http', ...(isPrivate(habits) ? [`--user=${login}`] : [])];
       const theirs = await pullTwice(t, habits, (name) =>
         run('ctr', [`--address=${socket}`, 'content', 'fetch', ...flags, name]),

@@ -24,11 +24,16 @@ const table = new Map(
  */
 const imports = /(?:^(?:import|export) (type )?[^;']*|\bimport\()'@flotilla\/([\w-]+)([^']*)'/gm;
 
-function allows(importer: string, [, type, name = '', entry]: RegExpExecArray): boolean {
+const isCore = (name: string): boolean =>
+  /^packages\/(foundation|state-store|control-plane)\//.test(workspaces.get(name) ?? '');
+
+function allows(importer: string, file: string, [, type, name = '', entry]: RegExpExecArray): boolean {
   const cell = table.get(importer) ?? '';
   const rows = [...table.keys()];
   if (entry?.startsWith('/test/') || name === 'cli' || name === 'simulator') return false;
   if (cell.startsWith('types of') && !type) return Boolean(entry) && cell.includes(`\`${name}${entry}\``);
+  if (isCore(importer) && !isCore(name)) return false;
+  if (cell.includes(`\`${name}\` in \`daemon/\``)) return file.startsWith('daemon/');
   if (cell === 'all above') return rows.indexOf(name) < rows.indexOf(importer);
   return name === 'base' || cell.includes(`\`${name}\``);
 }
@@ -54,7 +59,7 @@ function forbiddenImports(name: string): readonly string[] {
   const directory = sourceDirectory(name);
   return sourcesOf(name).flatMap((file) =>
     [...readFileSync(`${directory}/${file}`, 'utf8').matchAll(imports)]
-      .filter((found) => !allows(name, found))
+      .filter((found) => !allows(name, file, found))
       .map(([, , other, entry]) => `${directory}/${file} may not import @flotilla/${other}${entry}: see ${tableFile}`),
   );
 }

@@ -171,7 +171,10 @@ t.test('no default backend gets around a protection for a whole host', async (t)
 
 function annotate(plain: Ingress, annotations: Record<string, string>, namespace = 'shop'): Ingress {
   const entries = Object.entries(annotations).map(([name, value]) => [`nginx.ingress.kubernetes.io/${name}`, value]);
-  return { ...plain, metadata: { ...plain.metadata, namespace, annotations: Object.fromEntries(entries) } };
+  return {
+    ...plain,
+    metadata: { ...plain.metadata, namespace, annotations: Object.fromEntries(entries) as Record<string, string> },
+  };
 }
 
 function describeRoute(ingresses: readonly Ingress[], path: string): string {

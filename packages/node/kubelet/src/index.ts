@@ -33,6 +33,6 @@ export type { VolumeFiles } from './volume/projection.ts';
 export { CpuRates, type CpuRate, type CpuReading } from './stats/cpu-rate.ts';
 export { awaitPodCidr } from './node/pod-cidr.ts';
 export { keepNodeLease } from './node/node-lease.ts';
-export { allowedSysctlsProblem } from './pod/sysctls.ts';
+export { allowedSysctlsProblem } from './container/config/sysctls.ts';
 export { removeLogsOfKubelet } from './pod/pod-logs.ts';
 export { csiRecordsIn } from './csi/layout.ts';

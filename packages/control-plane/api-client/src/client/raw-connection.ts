@@ -3,8 +3,8 @@
  * wraps the REST connection of `@flotilla/api-client`, and adds JSON encoding and readable errors.
  */
 import type { IncomingMessage } from 'node:http';
-import { type ApiClientOptions } from './client.ts';
-import { loadKubeconfig } from '../index.ts';
+import { loadKubeconfig } from '@flotilla/base/kubeconfig';
+import type { ApiClientOptions } from './client.ts';
 import { type RestRequest, openRestConnection, readText } from '../transport/rest-connection.ts';
 import { OperatingError, errorMessageOf, isRecord, stringOrEmpty } from '@flotilla/base';
 

@@ -23,7 +23,7 @@ import type { NodeDescription } from '../node/node-description.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import { isStatic } from '../pod/pod-source.ts';
 import { sharedLimits } from '../pod/pod-limits.ts';
-import { findForbiddenSysctl } from '../pod/sysctls.ts';
+import { findForbiddenSysctl } from '../container/config/sysctls.ts';
 import type { PodFailure } from '../pod/pod-events.ts';
 
 export interface PodAdmission {

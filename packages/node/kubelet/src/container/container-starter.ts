@@ -11,7 +11,7 @@ import { podIdentityOf } from '../pod/pod-identity.ts';
 import type { PodLogs } from '../pod/pod-logs.ts';
 import { graceSecondsOf } from '../pod/pod-spec.ts';
 import { sandboxView, type SandboxView } from '../pod/pod-view.ts';
-import { findForbiddenSysctl } from '../pod/sysctls.ts';
+import { findForbiddenSysctl } from './config/sysctls.ts';
 import type { RunHook } from '../probe/check.ts';
 import type { Waiting } from '../status/container-statuses.ts';
 import type { VolumePaths } from '../volume/pod-volumes.ts';

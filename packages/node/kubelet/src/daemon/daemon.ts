@@ -25,7 +25,7 @@ import {
 import { Metrics } from '@flotilla/base/metrics';
 import { type KubeletOptions, startKubelet } from '../kubelet.ts';
 import { type KubeletTls } from '../server/kubelet-server.ts';
-import { allowedSysctlsProblem } from '../pod/sysctls.ts';
+import { allowedSysctlsProblem } from '../container/config/sysctls.ts';
 import { awaitPodCidr } from '../node/pod-cidr.ts';
 import { evictionSettings } from '../eviction/thresholds.ts';
 import { imageGcLimits } from '../node/image-gc.ts';
@@ -141,7 +141,7 @@ interface NodeFacts extends Pick<RuntimeChoice, 'nodeName' | 'network' | 'metric
  */
 export function chooseRuntime(
   flags: KubeletFlags,
-  { nodeName, network, metrics, logger, allocated, statePaths = [] }: NodeFacts,
+  { nodeName, network, metrics, logger, allocated, statePaths }: NodeFacts,
 ): RuntimeChoice {
   // On systems other than Linux, pods share the node's address.
   const givenCidr = process.platform === 'linux' ? (allocated ?? flags['pod-cidr']) : undefined;

@@ -6,7 +6,7 @@ import { createTargetChecks } from '../../dist/pod/chosen-targets.js';
 import { withPodLimits } from '../../dist/pod/pod-limits.js';
 import { truncatePod } from '../../dist/pod/pod-size.js';
 import { allContainers } from '../../dist/pod/pod-spec.js';
-import { findForbiddenSysctl } from '../../dist/pod/sysctls.js';
+import { findForbiddenSysctl } from '../../dist/container/config/sysctls.js';
 import {
   fake,
   fakeClient,

@@ -15,7 +15,7 @@ import { readHardLimits } from '@flotilla/linux';
 import t from 'tap';
 import { fitLimits, mayShareNetwork, withDevices, withProcessOptions } from '../../dist/docker/container-options.js';
 import { podNames } from '../../dist/container/config/host-names.js';
-import { findForbiddenSysctl } from '../../dist/pod/sysctls.js';
+import { findForbiddenSysctl } from '../../dist/container/config/sysctls.js';
 import { mayKeepIds } from '../../dist/volume/user-files.js';
 import { checkBindSource, withMountOptions } from '../../dist/docker/mounts.js';
 

@@ -1,7 +1,7 @@
 /** Tests which sysctls a pod may set, and the validation of the kubelet's sysctl allowlist. */
 import t from 'tap';
 import type { Pod } from '@flotilla/api';
-import { allowedSysctlsProblem, findForbiddenSysctl } from '../../dist/pod/sysctls.js';
+import { allowedSysctlsProblem, findForbiddenSysctl } from '../../dist/container/config/sysctls.js';
 
 t.test(
   "a pod may set safe and allowlisted sysctls, unless it shares the sysctl's namespace with the host",

@@ -1,8 +1,8 @@
 /** Finds out whether this machine can unpack image layers, by unpacking one. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { errorMessageOf, findTemporaryDirectory } from '@flotilla/base';
+import { errorMessageOf, findTemporaryDirectory, removeOwnTree } from '@flotilla/base';
 import { blockBytes, blockPadding, formatHeader, newHeader, tarTypes } from './tar.ts';
 import { untar } from './unpacking.ts';
 
@@ -22,6 +22,6 @@ export async function tryUnpacking(): Promise<string | undefined> {
   } catch (error) {
     return errorMessageOf(error);
   } finally {
-    rmSync(target, { recursive: true, force: true });
+    await removeOwnTree(target);
   }
 }

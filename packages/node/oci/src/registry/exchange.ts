@@ -59,14 +59,13 @@ const maxSessions = 256;
 /** A token is replaced this long before it expires, or after half of its lifetime if that is later. */
 const expiryMarginMs = 10_000;
 
-export function createExchanger(transport: Transport, settings: RegistrySettings, clock: Clock): Exchanger {
-  const sessions = createBoundedMap<string, Session>(maxSessions);
-
-  /**
-   * Sends one HTTP request with the address restrictions that apply to it. A registry on localhost may direct its
-   * clients to other servers on localhost; any other registry may not.
-   */
-  const send = (url: URL, message: Message, { endpoint, check, signal }: Route): Promise<Response> => {
+/**
+ * Returns a function that sends one HTTP request with the address restrictions that apply to it. A registry on localhost may direct its
+ * clients to other servers on localhost; any other registry may not.
+ */
+const createSender =
+  (transport: Transport, settings: RegistrySettings) =>
+  (url: URL, message: Message, { endpoint, check, signal }: Route): Promise<Response> => {
     const { host } = new URL(endpoint.base);
     const isLocal = isLocalhost(host) && settings.allowsLoopback(host);
     const allowsLoopback = isLocal || (url.host === host && settings.allowsLoopback(host));
@@ -82,6 +81,10 @@ export function createExchanger(transport: Transport, settings: RegistrySettings
       signal,
     });
   };
+
+export function createExchanger(transport: Transport, settings: RegistrySettings, clock: Clock): Exchanger {
+  const sessions = createBoundedMap<string, Session>(maxSessions);
+  const send = createSender(transport, settings);
 
   const follow: Exchanger['follow'] = (url, message, route) =>
     followRedirects(new URL(url), (at) => send(at, message, route));

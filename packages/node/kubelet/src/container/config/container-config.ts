@@ -14,7 +14,7 @@ import {
 import { sharedLimits } from '../../pod/pod-limits.ts';
 import { allContainers, expandVariables, graceSecondsAnnotation, graceSecondsOf } from '../../pod/pod-spec.ts';
 import { execBudget } from '../../pod/size-budget.ts';
-import { normalizeSysctl } from '../../pod/sysctls.ts';
+import { normalizeSysctl } from './sysctls.ts';
 import { type NodeDns, buildDnsConfig } from './dns-config.ts';
 import { linuxResources, computeOomScoreAdjustment, podLinuxResources } from './linux-resources.ts';
 import { createdFromAnnotation } from '../../pod/pod-view.ts';

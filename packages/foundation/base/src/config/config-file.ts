@@ -1,8 +1,8 @@
 /** Reads a config in YAML or JSON, and reports its problems with the file's name and their lines. */
-import { type Path, type Problem, type Schema, checkDocument, pathText } from '../config/schema.ts';
+import { type Path, type Problem, type Schema, checkDocument, pathText } from './schema.ts';
 import { readTextFile } from '../disk/text-file.ts';
 import { OperatingError, errorMessageOf } from '../errors.ts';
-import { type ScalarRules, type YamlDocument, type YamlOptions, parseYaml, textScalars } from './parse.ts';
+import { type ScalarRules, type YamlDocument, type YamlOptions, parseYaml, textScalars } from '../yaml/parse.ts';
 
 export interface ConfigSource {
   readonly file: string;

@@ -1,7 +1,7 @@
 /** Decides which sysctls a pod may set: those that Kubernetes considers safe, and those on the kubelet's allow list. */
 import { type Pod } from '@flotilla/api';
 import { sysctlNamespaceOf } from '@flotilla/cri';
-import { admissionHooks } from '../docker/hooks.ts';
+import { admissionHooks } from '../../docker/hooks.ts';
 
 /** The sysctls that every pod may set. They affect no other pod, and give the pod no resources beyond its limits. */
 const safeSysctls = [
