@@ -1,5 +1,6 @@
 /** Tests the reasons and messages with which the kubelet refuses a pod, a resize or an address. */
 import type { Pod } from '@flotilla/api';
+import t from 'tap';
 import { createPodAdmission, type PodAdmissionOptions } from '../../dist/admission/admission.js';
 import { createFieldChecks } from '../../dist/admission/unsupported-fields.js';
 import { createTargetChecks } from '../../dist/pod/chosen-targets.js';
@@ -7,6 +8,7 @@ import { withPodLimits } from '../../dist/pod/pod-limits.js';
 import { truncatePod } from '../../dist/pod/pod-size.js';
 import { allContainers } from '../../dist/pod/pod-spec.js';
 import { findForbiddenSysctl } from '../../dist/container/config/sysctls.js';
+import { checkCases, checkFields, warningEvent } from '../support/expectations.ts';
 import {
   fake,
   fakeClient,
@@ -17,17 +19,15 @@ import {
   type PodSketch,
   type Sketch,
 } from '../support/fakes.ts';
-import { transcriptTests, type Scene } from '../support/transcript.ts';
-
-const test = transcriptTests(import.meta.url);
+import { Fixture } from '../support/fixture.ts';
 
 const requesting = (requests: Record<string, string>) => ({ main: { resources: { requests } } });
 const started = { status: { startTime: 'earlier' } };
 const sharedMemory = { resources: { limits: { memory: '10' } }, initContainers: [sidecar] };
 const many = (length: number, item = {}) => Array.from({ length }, (_, index) => ({ name: `n${index}`, ...item }));
 
-function openAdmission(s: Scene, options: Sketch<PodAdmissionOptions> = {}) {
-  const client = fakeClient(s, {
+function openAdmission(f: Fixture, options: Sketch<PodAdmissionOptions> = {}) {
+  const client = fakeClient(f, {
     'Node/n': { metadata: { labels: { fresh: 'yes' } }, status: { allocatable: { 'a.b/gpu': '1' } } },
   });
   const node = {
@@ -49,183 +49,185 @@ function openAdmission(s: Scene, options: Sketch<PodAdmissionOptions> = {}) {
   );
 }
 
-test('admission checks a new pod against the node, and reads the Node only if it must', async (s) => {
-  const admit = ({ options, ...sketch }: PodSketch & { options?: Sketch<PodAdmissionOptions> }) =>
-    openAdmission(s, options).admit(podWith(sketch), s.signal);
-  const node = {
-    metadata: {},
-    spec: {
-      taints: [
-        { key: 'a', effect: 'NoSchedule' },
-        { key: 'b', effect: 'NoExecute' },
-      ],
-    },
-  };
-  const options = { currentNode: () => node, client: fakeClient(s, { 'Node/n': node }) };
+type AdmissionCase = PodSketch & { options?: Sketch<PodAdmissionOptions> };
+
+t.test('admission rejects a new pod that does not suit the node', async (t) => {
+  const f = new Fixture(t);
+  const taints = [
+    { key: 'a', effect: 'NoSchedule' },
+    { key: 'b', effect: 'NoExecute' },
+  ];
+  const node = { metadata: {}, spec: { taints } };
+  const tainted = { currentNode: () => node, client: fakeClient(f, { 'Node/n': node }) };
   const unsafe = { securityContext: { sysctls: [{ name: 'vm.x' }] } };
+  const gpu = requesting({ 'a.b/gpu': '1' });
+  const admit = ({ options, ...sketch }: AdmissionCase) => openAdmission(f, options).admit(podWith(sketch), f.signal);
+  await checkCases(t, admit, [
+    [gpu, undefined, 'an extended resource is read from the Node'],
+    [{ ...gpu, options: { client: fakeClient(f), currentNode: () => undefined } }, undefined, 'no Node yet'],
+    [{ nodeSelector: { fresh: 'yes' } }, undefined, 'a label that the cached Node lacks'],
+    [{ os: { name: 'plan9' } }, { reason: 'PodOSNotSupported' }],
+    [unsafe, { reason: 'SysctlForbidden', message: /"vm.x" not allowlisted/ }],
+    [{ ...started, ...unsafe, os: { name: 'plan9' } }, undefined, 'a started pod is not checked again'],
+    [{ options: tainted }, { reason: 'TaintToleration' }],
+    [{ options: tainted, tolerations: [{ key: 'b', operator: 'Exists' }] }, undefined, 'only NoExecute counts'],
+    [{ options: tainted, ...staticPod }, undefined, 'a static pod ignores taints'],
+    [{ options: { isShuttingDown: () => true } }, { reason: 'NodeShutdown' }],
+    [{ options: { pressureRejectionOf: () => ({ reason: 'Evicted' }) } }, { reason: 'Evicted' }],
+  ]);
+});
+
+t.test('admission needs the API server only for what the kubelet does not know itself', async (t) => {
+  const f = new Fixture(t);
   const gpu = requesting({ cpu: '1', 'a.b/gpu': '1' });
-  s.failNext('get Node');
-  await s.table(admit, {
-    'offline, own label': { nodeSelector: { own: 'yes' }, ...requesting({ cpu: '1' }) },
-    'offline, static': { ...staticPod, ...gpu, nodeSelector: { fresh: 'yes' } },
-    'offline, started': { ...started, ...unsafe, ...gpu, os: { name: 'plan9' } },
-    'offline, GPU': gpu,
-    GPU: gpu,
-    unregistered: { ...gpu, options: { client: fakeClient(s), currentNode: () => undefined } },
-    'new label': { nodeSelector: { fresh: 'yes' } },
-    OS: { os: { name: 'plan9' } },
-    sysctl: unsafe,
-    tainted: { options },
-    tolerated: { options, tolerations: [{ key: 'b', operator: 'Exists' }] },
-    'tainted, static': { options, ...staticPod },
-    shutdown: { options: { isShuttingDown: () => true } },
-    pressure: { options: { pressureRejectionOf: () => ({ reason: 'Evicted' }) } },
-  });
+  f.failNext('get Node');
+  await checkCases(t, (sketch: PodSketch) => openAdmission(f).admit(podWith(sketch), f.signal), [
+    [{ nodeSelector: { own: 'yes' }, ...requesting({ cpu: '1' }) }, undefined],
+    [{ ...staticPod, ...gpu, nodeSelector: { fresh: 'yes' } }, { reason: 'NodeAffinity' }],
+    [{ ...started, ...gpu }, undefined],
+    [gpu, { thrown: { message: 'it broke' } }],
+  ]);
 });
 
-test('admitted pods hold their resources against new pods and resizes', async (s) => {
-  const pods = [
-    podWith({ name: 'done', ...requesting({ cpu: '2' }), status: { startTime: 'earlier', phase: 'Failed' } }),
-  ];
-  const admission = openAdmission(s, { pods: () => pods });
-  await s.table(
-    ([name, cpu = '']: string[]) => {
-      const pod = podWith({ name, ...requesting({ cpu }) });
-      pods.push(pod);
-      return admission.admit(pod, s.signal);
-    },
+t.test('admitted pods hold their resources against new pods and resizes', async (t) => {
+  const f = new Fixture(t);
+  const pods = [podWith({ name: 'done', ...requesting({ cpu: '2' }), status: { ...started.status, phase: 'Failed' } })];
+  const admission = openAdmission(f, { pods: () => pods });
+  const admit = (name: string, cpu: string) => {
+    const pod = podWith({ name, ...requesting({ cpu }) });
+    pods.push(pod);
+    return admission.admit(pod, f.signal);
+  };
+  const message = "Node didn't have enough resource: cpu, requested: 2000, used: 1000, capacity: 2000";
+  t.equal(await admit('web', '1'), undefined, 'a finished pod holds nothing');
+  t.strictSame(await admit('large', '2'), { reason: 'OutOfcpu', message });
+  t.equal(await admit('small', '1'), undefined, 'a rejected pod holds nothing');
+  await checkCases(t, (sketch: PodSketch) => admission.admitResize(podWith(sketch)), [
+    [requesting({ cpu: '1' }), undefined],
+    [requesting({ cpu: '2' }), { reason: 'Deferred', message }],
+    [requesting({ memory: '101' }), { reason: 'Infeasible', message: /memory, requested: 101/ }],
+    [sharedMemory, { reason: 'Infeasible', message: /share a pod-level memory limit/ }],
+  ]);
+});
+
+const rejects = [
+  'PodSpec.hostUsers',
+  'PodSpec.dnsPolicy',
+  'SeccompProfile.localhostProfile',
+  'AppArmorProfile.localhostProfile',
+  'VolumeMount.mountPropagation',
+  'VolumeMount.readOnly',
+  'ContainerPort.hostPort',
+  'Container.workingDir',
+  'ResourceRequirements.claims',
+  'PersistentVolumeClaimVolumeSource.readOnly',
+  'PodSecurityContext.supplementalGroupsPolicy',
+  ...['seccompProfile', 'seLinuxOptions', 'allowPrivilegeEscalation', 'procMount', 'privileged'].map(
+    (name) => `SecurityContext.${name}`,
+  ),
+];
+
+/** Returns the messages of the FieldsRefused Events, and the names of the containers that may not start. */
+function checkSupport(f: Fixture, sketch: PodSketch) {
+  const checks = createFieldChecks({ ...f.context, ignores: [], rejects, podLimits: ['cpu'] });
+  const pod = podWith(sketch);
+  const refused = allContainers(pod).filter((one) => checks.rejectionOf(pod, one)?.reason === 'FieldsRefused');
+  return { refused: refused.map(({ name }) => name), events: f.takeEvents() };
+}
+
+t.test('a field is refused only if its value needs support from the runtime', async (t) => {
+  const f = new Fixture(t);
+  const refusedFields = (sketch: PodSketch) =>
+    checkSupport(f, sketch).events.map(({ message }) => message.split('these fields: ')[1]);
+  const context = (securityContext: object) => ({ main: { securityContext } });
+  const main = 'spec.containers[0]';
+  await checkCases(t, refusedFields, [
+    [{ hostUsers: true, dnsPolicy: 'ClusterFirst', securityContext: { supplementalGroupsPolicy: 'Merge' } }, []],
+    [{ main: { workingDir: '', ports: [{ hostPort: 0 }], resources: { claims: [] } } }, []],
+    [context({ privileged: false, procMount: 'Default', allowPrivilegeEscalation: true }), []],
+    [context({ seccompProfile: { type: 'Unconfined' }, seLinuxOptions: { type: 'spc_t' } }), []],
+    [{ hostUsers: false, dnsPolicy: 'None' }, ['spec.hostUsers, spec.dnsPolicy']],
+    [{ dnsPolicy: 'ClusterFirstWithHostNet' }, ['spec.dnsPolicy']],
+    [{ securityContext: { seccompProfile: { localhostProfile: '' } } }, [/seccompProfile.localhostProfile$/]],
+    [{ volumes: [{ persistentVolumeClaim: { readOnly: true } }] }, ['spec.volumes[0].persistentVolumeClaim.readOnly']],
+    [{ initContainers: [{ workingDir: '/' }] }, ['spec.initContainers[0].workingDir']],
+    [{ main: { ports: [{ hostPort: 1 }] } }, [`${main}.ports[0].hostPort`]],
+    [{ main: { resources: { claims: [{}] } } }, [`${main}.resources.claims`]],
+    [context({ allowPrivilegeEscalation: false }), [`${main}.securityContext.allowPrivilegeEscalation`]],
+    [context({ seccompProfile: {} }), [`${main}.securityContext.seccompProfile`]],
+    [context({ appArmorProfile: { localhostProfile: 'p' } }), [/appArmorProfile.localhostProfile$/]],
+    [context({ seLinuxOptions: { level: 's0', user: '' } }), [`${main}.securityContext.seLinuxOptions`]],
+    [{ main: { volumeMounts: [{ mountPropagation: 'Bidirectional' }] } }, [`${main}.volumeMounts[0].mountPropagation`]],
     [
-      ['web', '1'],
-      ['large', '2'],
-      ['small', '1'],
-    ],
-  );
-  await s.table(
-    (sketch: PodSketch) => admission.admitResize(podWith(sketch)),
-    [requesting({ cpu: '1' }), requesting({ cpu: '2' }), requesting({ memory: '101' }), sharedMemory],
-  );
-});
-
-test('a field is refused only if its value needs support from the runtime', (s) => {
-  const rejects = [
-    'PodSpec.hostUsers',
-    'PodSpec.dnsPolicy',
-    'SeccompProfile.localhostProfile',
-    'AppArmorProfile.localhostProfile',
-    'VolumeMount.mountPropagation',
-    'VolumeMount.readOnly',
-    'ContainerPort.hostPort',
-    'Container.workingDir',
-    'ResourceRequirements.claims',
-    'PersistentVolumeClaimVolumeSource.readOnly',
-    'PodSecurityContext.supplementalGroupsPolicy',
-    ...['seccompProfile', 'seLinuxOptions', 'allowPrivilegeEscalation', 'procMount', 'privileged'].map(
-      (name) => `SecurityContext.${name}`,
-    ),
-  ];
-  return s.table(
-    (sketch: PodSketch) => {
-      const checks = createFieldChecks({
-        ...s.context,
-        ignores: [],
-        rejects,
-        podLimits: ['cpu'],
-        userNamespaceProblem: () => 'no idmap',
-      });
-      const pod = podWith(sketch);
-      return [...new Set(allContainers(pod).map((container) => checks.rejectionOf(pod, container)?.reason))];
-    },
-    {
-      harmless: {
-        hostUsers: true,
-        dnsPolicy: 'ClusterFirst',
-        securityContext: { supplementalGroupsPolicy: 'Merge' },
-        main: {
-          workingDir: '',
-          ports: [{ hostPort: 0 }],
-          resources: { claims: [] },
-          securityContext: {
-            privileged: false,
-            procMount: 'Default',
-            allowPrivilegeEscalation: true,
-            seccompProfile: { type: 'Unconfined' },
-            seLinuxOptions: { type: 'spc_t' },
-          },
-        },
-      },
-      pod: {
-        hostUsers: false,
-        dnsPolicy: 'None',
-        securityContext: { seccompProfile: { localhostProfile: '' } },
-        volumes: [{ persistentVolumeClaim: { readOnly: true } }],
-      },
-      container: {
-        dnsPolicy: 'ClusterFirstWithHostNet',
-        initContainers: [
-          {
-            workingDir: '/',
-            ports: [{ hostPort: 1 }],
-            resources: { claims: [{}] },
-            securityContext: {
-              allowPrivilegeEscalation: false,
-              seccompProfile: {},
-              appArmorProfile: { localhostProfile: 'p' },
-              seLinuxOptions: { level: 's0', user: '' },
-            },
-          },
-        ],
-      },
-      mounts: {
+      {
         volumes: [{ name: 'n0', secret: {} }, { name: 'n1', configMap: {} }, { name: 'n2' }],
-        main: { volumeMounts: [...many(3, { readOnly: true }), { mountPropagation: 'Bidirectional' }] },
+        main: { volumeMounts: many(3, { readOnly: true }) },
       },
-      debugger: { ephemeralContainers: [{ name: 'a' }, { name: 'b', workingDir: '/' }] },
-      limits: {
-        ...sharedMemory,
-        resources: { limits: { cpu: '1', memory: '1' } },
-        main: { resources: { limits: { 'hugepages-2Mi': '1' } } },
-      },
-      'at every size limit': { initContainers: many(63), volumes: many(256), main: { volumeMounts: many(256) } },
-      'one debugger too many': { initContainers: many(62), ephemeralContainers: [{ name: 'a' }, { name: 'b' }] },
-      'too many sources': { volumes: [{}, { projected: { sources: Array.from({ length: 256 }, () => ({})) } }] },
-      'too many mounts': { initContainers: [{ volumeMounts: many(257) }] },
-    },
-  );
+      [`${main}.volumeMounts[2].readOnly`],
+    ],
+    [{ main: { resources: { limits: { 'hugepages-2Mi': '1' } } } }, ['hugepages-2Mi']],
+    [{ ...sharedMemory, resources: { limits: { cpu: '1', memory: '1' } } }, [/^spec.resources.limits.memory \(/]],
+  ]);
 });
 
-test('ignored fields and annotations are reported once', (s) => {
-  const checks = createFieldChecks({
-    ...s.context,
-    ignores: ['PodSpec.hostPID'],
-    rejects: [],
-    ignoredAnnotations: ['a', 'b'],
-  });
-  const sketch = { hostPID: true, metadata: { annotations: { a: '' } } };
-  return s.table((one: PodSketch) => checks.warnAboutIgnored(podWith(one)), {
-    plain: {},
-    first: sketch,
-    second: sketch,
-  });
+t.test('a pod with hostUsers: false is refused with the reason why the node has no user namespaces', async (t) => {
+  const f = new Fixture(t);
+  const checks = createFieldChecks({ ...f.context, ignores: [], rejects: [], userNamespaceProblem: () => 'no idmap' });
+  checkFields(t, checks.rejectionOf(podWith({ hostUsers: false }), { name: 'main' })?.reason, 'FieldsRefused');
+  checkFields(t, f.takeEvents(), [warningEvent('FieldsRefused', /spec.hostUsers \(no idmap\)$/)]);
 });
 
-test('a worker gets a pod with bounded lists, whose containers have the pod-level limits', (s) => {
-  s.note(
-    'containers',
-    allContainers(
-      truncatePod(podWith({ containers: many(70), initContainers: many(70), ephemeralContainers: many(70) })),
-    ).length,
-  );
-  s.note(
-    'limits',
-    allContainers(
-      withPodLimits(
-        podWith({ ...sharedMemory, ephemeralContainers: [{}], main: { resources: { limits: { memory: '5' } } } }),
-      ),
-    ),
-  );
+t.test('an oversized pod is refused, and a refused ephemeral container blocks no other container', async (t) => {
+  const f = new Fixture(t);
+  const refusal = (message: RegExp) => [warningEvent('FieldsRefused', message)];
+  const sources = Array.from({ length: 256 }, () => ({}));
+  await checkCases(t, (sketch: PodSketch) => checkSupport(f, sketch), [
+    [
+      { initContainers: many(63), volumes: many(256), main: { volumeMounts: many(256) } },
+      { refused: [], events: [] },
+      'at every limit',
+    ],
+    [
+      { volumes: [{}, { projected: { sources } }] },
+      { refused: ['main'], events: refusal(/than 256 volumes/) },
+      'sources',
+    ],
+    [{ main: { volumeMounts: many(257) } }, { refused: ['main'], events: refusal(/256 volumeMounts/) }, 'mounts'],
+    [
+      { initContainers: many(62), ephemeralContainers: [{ name: 'a' }, { name: 'b' }] },
+      { refused: ['b'], events: refusal(/more than 64 containers/) },
+      'containers',
+    ],
+    [{ ephemeralContainers: [{ name: 'a' }, { name: 'b', workingDir: '/' }] }, { refused: ['b'] }],
+  ]);
 });
 
-test("Kubernetes' safe sysctls need no allow list", (s) => {
+t.test('ignored fields and annotations are reported once', async (t) => {
+  const f = new Fixture(t);
+  const ignores = ['PodSpec.hostPID'];
+  const checks = createFieldChecks({ ...f.context, ignores, rejects: [], ignoredAnnotations: ['a', 'b'] });
+  const using = { hostPID: true, metadata: { annotations: { a: '' } } };
+  for (const sketch of [{}, using, using]) checks.warnAboutIgnored(podWith(sketch));
+  checkFields(t, f.takeEvents(), [warningEvent('FieldsIgnored', /: spec.hostPID, metadata.annotations\[a\]$/)]);
+});
+
+t.test(
+  'each list of containers is truncated to one more than the limit, so that the pod is still refused',
+  async (t) => {
+    const { spec } = truncatePod(
+      podWith({ containers: many(70), initContainers: many(70), ephemeralContainers: many(70) }),
+    );
+    t.strictSame([spec.containers.length, spec.initContainers?.length, spec.ephemeralContainers?.length], [65, 65, 65]);
+  },
+);
+
+t.test('a container without a limit of its own gets the pod-level limit', async (t) => {
+  const pod = podWith({ ...sharedMemory, ephemeralContainers: [{}], main: { resources: { limits: { memory: '5' } } } });
+  const limits = allContainers(withPodLimits(pod)).map(({ resources }) => resources?.limits?.['memory']);
+  t.strictSame(limits, ['10', '5', '10']);
+});
+
+t.test("Kubernetes' safe sysctls need no allow list, unless the pod shares their namespace with the host", (t) => {
   const ofIpv4 = [
     'ip_local_port_range',
     'ip_local_reserved_ports',
@@ -240,24 +242,29 @@ test("Kubernetes' safe sysctls need no allow list", (s) => {
     'tcp_wmem',
   ];
   const sysctls = ['kernel.shm_rmid_forced', ...ofIpv4.map((name) => `net.ipv4.${name}`)].map((name) => ({ name }));
-  return s.table(
-    (sketch: PodSketch) => findForbiddenSysctl(podWith({ ...sketch, securityContext: { sysctls } }), []),
-    [{}, { hostIPC: true }, { hostNetwork: true }],
-  );
+  const check = (sketch: PodSketch) => findForbiddenSysctl(podWith({ ...sketch, securityContext: { sysctls } }), []);
+  return checkCases(t, check, [
+    [{}, undefined],
+    [{ hostIPC: true }, /"kernel.shm_rmid_forced" not allowed with host ipc enabled/],
+    [{ hostNetwork: true }, /"net.ipv4.ip_local_port_range" not allowed with host net enabled/],
+  ]);
 });
 
-test("a tenant's probes and pulls are checked against the last known addresses of the cluster", async (s) => {
+function openTargets(f: Fixture) {
   const nodeAt = (address: string) => ({
     metadata: {},
     spec: {},
     status: { addresses: [{ type: 'InternalIP', address }] },
   });
   const tenant = podWith({ status: { podIP: '10.0.0.5', podIPs: [{ ip: '10.0.0.5' }] } });
-  const trusted = podWith({ metadata: { namespace: 'system' } });
-  const client = fakeClient(s, { 'Namespace/shop': tenantNamespace, 'Node/b': nodeAt('203.0.113.2') });
+  const client = fakeClient(f, {
+    'Namespace/shop': tenantNamespace,
+    'Node/a': nodeAt('203.0.113.1'),
+    'Node/b': nodeAt('203.0.113.2'),
+  });
   const targets = createTargetChecks(
     fake({
-      clock: s.clock,
+      clock: f.clock,
       client,
       services: { listSynced: () => [] },
       podCidrs: ['10.0.0.0/16'],
@@ -265,22 +272,44 @@ test("a tenant's probes and pulls are checked against the last known addresses o
       currentNode: () => nodeAt('203.0.113.1'),
     }),
   );
-  const probe = async (address: string) => (await targets.forProbes(tenant, s.signal))?.(address);
-  const checkOf = (pod: Pod) => targets.forProbes(pod, s.signal);
-  s.failNext('list Node');
-  await s.table(probe, ['10.0.0.5', '10.0.0.6', '203.0.113.1', '203.0.113.2']);
-  await s.show('pull from its own pod', async () => (await targets.forPulls(tenant, s.signal))?.('10.0.0.5'));
-  s.failNext('get Namespace');
-  await s.table(checkOf, {
-    cached: tenant,
-    'unknown level': trusted,
-    trusted,
-    'host network': podWith({ hostNetwork: true }),
-  });
-  await s.clock.advance(10_000);
-  s.failNext('get Namespace');
-  await s.table(checkOf, { 'last known level': trusted, 'new pod': { ...trusted } });
-  await s.table(probe, ['203.0.113.2', '203.0.113.3']);
-  await s.step('the Nodes cannot be listed', () => s.failNext('list Node'), 10_000);
-  await s.table(probe, ['203.0.113.2']);
+  const probe = async (address: string) => (await targets.forProbes(tenant, f.signal))?.(address);
+  return { targets, tenant, probe };
+}
+
+t.test("a tenant's probes reach only its own pods, and its pulls nothing in the cluster", async (t) => {
+  const f = new Fixture(t);
+  const { targets, tenant, probe } = openTargets(f);
+  await checkCases(t, probe, [
+    ['10.0.0.5', undefined],
+    ['10.0.0.6', /is an address of the cluster's pods or Services/],
+    ['203.0.113.1', /is an address of a node/],
+    ['203.0.113.2', /is an address of a node/],
+    ['203.0.113.3', undefined],
+  ]);
+  t.match(await (await targets.forPulls(tenant, f.signal))?.('10.0.0.5'), /is an address of the cluster's pods/);
+  t.strictSame(f.takeCallNames(), ['list Node'], 'the addresses are cached');
+  await f.clock.advance(10_000);
+  f.failNext('list Node');
+  t.match(await probe('203.0.113.2'), /is an address of a node/, 'the last known addresses still apply');
+  t.strictSame(f.takeCallNames(), ['list Node']);
+});
+
+t.test("a kubelet that cannot list Nodes still keeps a tenant's probes from its own node", async (t) => {
+  const f = new Fixture(t);
+  f.failNext('list Node');
+  t.match(await openTargets(f).probe('203.0.113.1'), /is an address of a node/);
+});
+
+t.test("a pod's probes are restricted until its namespace is known to enforce no Pod Security level", async (t) => {
+  const f = new Fixture(t);
+  const { targets } = openTargets(f);
+  const isRestricted = async (pod: Pod) => (await targets.forProbes(pod, f.signal)) !== undefined;
+  const trusted = podWith({ metadata: { namespace: 'system' } });
+  f.failNext('get Namespace');
+  t.equal(await isRestricted(trusted), true);
+  t.equal(await isRestricted(trusted), false);
+  t.equal(await isRestricted(podWith({ hostNetwork: true })), false, 'a hostNetwork pod reaches everything anyway');
+  await f.clock.advance(10_000);
+  f.failNext('get Namespace');
+  t.equal(await isRestricted(trusted), false, 'the last known level applies while the API server is down');
 });

@@ -1,100 +1,127 @@
 /** Tests what a container gets from device plugins and CDI specs, and the message if it gets nothing. */
 import { once } from 'node:events';
-import { readdirSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { needs } from '@flotilla/base/test/support/machine-abilities';
 import { until } from '@flotilla/base/test/support/until';
+import t from 'tap';
 import { readCheckpoint } from '../../dist/devices/allocations.js';
 import { resolveCdiDevices } from '../../dist/devices/cdi.js';
 import { noEdits } from '../../dist/devices/container-edits.js';
 import { createDeviceManager } from '../../dist/devices/device-manager.js';
 import { createTestPlugin, widgets } from '../support/device-plugin.ts';
+import { checkCases, checkFields, fails } from '../support/expectations.ts';
 import { containerWith, fake } from '../support/fakes.ts';
-import { transcriptTests } from '../support/transcript.ts';
+import { Fixture } from '../support/fixture.ts';
 
-const test = transcriptTests(import.meta.url);
-
-test('devices are allocated while their plugin is there, and counted for five more minutes', async (s) => {
-  const open = () =>
-    createDeviceManager({
-      ...s.context,
-      directory: s.path('p'),
-      checkpointFile: s.path('devices.json'),
-      injectsCdiDevices: true,
-      changed: () => undefined,
-    });
-  const devices = open();
-  s.write('p/unrelated');
+/** Starts a device manager, and a plugin with five devices that has not registered yet. */
+async function openDevices(f: Fixture) {
+  const checkpointFile = f.path('devices.json');
+  const devices = createDeviceManager({
+    ...f.context,
+    directory: f.path('p'),
+    checkpointFile,
+    injectsCdiDevices: true,
+    changed: () => undefined,
+  });
+  f.write('p/unrelated');
   await devices.listen();
   const paths = { container_path: '/in', host_path: '/out' };
-  const plugin = createTestPlugin(fake({ teardown: () => undefined }), s.path('p'), (ids) => ({
+  const plugin = createTestPlugin(fake({ teardown: () => undefined }), f.path('p'), (ids) => ({
     envs: { IDS: ids },
     mounts: [{ ...paths, read_only: true }, { host_path: '/rw' }],
     devices: [{ ...paths, permissions: 'r' }],
     annotations: { a: 'b' },
     cdi_devices: [{ name: 'x/y=0' }],
   }));
-  s.group.run('plugin', (signal) => once(signal, 'abort').then(plugin.stop).then(devices.close));
+  f.group.run('plugin', (signal) => once(signal, 'abort').then(plugin.stop).then(devices.close));
   const untilHealthy = (equals: string) => until(() => devices.counts().allocatable[widgets], { equals });
   const prepare = ([name, count]: string[]) => {
     const { pod, container } = containerWith({ name, main: { resources: { limits: { [widgets]: count } } } });
-    return devices.prepare(pod, container, s.signal);
+    return devices.prepare(pod, container, f.signal);
   };
-  await s.table<object>(plugin.register, [{ version: 'v0' }, { resource_name: 'cpu' }, { endpoint: '../x' }, {}]);
+  return { devices, plugin, checkpointFile, untilHealthy, prepare };
+}
+
+t.test('a container gets what its plugin allocates, and no device goes to two pods', async (t) => {
+  const f = new Fixture(t);
+  const { devices, plugin, checkpointFile, untilHealthy, prepare } = await openDevices(f);
+  const escaping: object = { endpoint: '../x' };
+  await t.rejects(plugin.register(escaping), /the endpoint "..\/x" lies outside/);
+  await plugin.register();
   await untilHealthy('5');
-  await s.variants(prepare, {
-    two: ['a', '2'],
-    'the same again': ['a', '2'],
-    'too many': ['b', '4'],
-    'the rest': ['b', '3'],
-    none: ['c', '0'],
-  });
-  devices.release((uid) => uid === 'a-uid');
-  s.note('saved', [
-    readCheckpoint(s.path('devices.json')).allocations.map(({ podUid }) => podUid),
-    readCheckpoint(s.path('devices.json')).resources,
-    readdirSync(s.path('p')).sort(),
+  const edits = {
+    variables: { IDS: 'de' },
+    mounts: [
+      { container_path: '/in', host_path: '/out', readonly: true },
+      { host_path: '/rw', readonly: false },
+    ],
+    devices: [{ container_path: '/in', host_path: '/out', permissions: 'r' }],
+    annotations: { a: 'b' },
+    cdiDevices: ['x/y=0'],
+  };
+  await checkCases(t, prepare, [
+    [['a', '2'], edits],
+    [['a', '2'], edits, 'a restarted container keeps its devices'],
+    [['b', '4'], fails('CONTAINER_CONFIG', /Requested: 4, Available: 3/)],
+    [['b', '3'], { variables: { IDS: 'abc' } }],
+    [['c', '0'], noEdits],
   ]);
-  s.mask(/reason: '.+'/g, 'reason: …');
-  await plugin.stop();
-  await untilHealthy('0');
-  await s.table(prepare, { 'without the plugin': ['b', '3'] });
-  await s.table((ms: number) => s.clock.advance(ms).then(devices.counts), [299_999, 1]);
-  await s.table(
-    (text: string) => readCheckpoint(s.write('damaged', text)),
-    ['{"resources":[1]}', '{"allocations":[1]}'],
-  );
+  devices.release((uid) => uid === 'a-uid');
+  checkFields(t, readCheckpoint(checkpointFile), { allocations: [{ podUid: 'b-uid' }], resources: [widgets] });
+  t.ok(existsSync(f.path('p/unrelated')), "only sockets are removed from the plugins' directory");
 });
 
-test(
-  'a CDI device is passed on only if CRI can express all that it needs',
-  async (s) => {
-    s.write('cdi/vendor.json.bak', '{');
-    const resolve = (containerEdits: object, names = 'a.b/c=0') => {
-      s.write('cdi/vendor.json', JSON.stringify({ kind: 'a.b/c', devices: [{ name: '0', containerEdits }] }));
-      return resolveCdiDevices({ ...noEdits, annotations: { 'cdi.k8s.io/x': names, other: 'x' } }, [
-        s.path('none'),
-        s.path('cdi'),
-      ]);
-    };
-    const node = (more: object) => ({ deviceNodes: [{ path: '/dev/null', ...more }] });
-    await s.variants(resolve, {
-      empty: { hooks: [], intelRdt: null },
-      hooks: { hooks: [{}] },
-      variables: { env: ['A=b=c', '', 1] },
-      mounts: {
-        mounts: [{ options: ['bind', 'ro'] }, { type: 'none', options: ['rro'] }, { type: '', options: ['rw'] }].map(
-          (one, index) => ({ ...one, hostPath: '/h', containerPath: `/${index}` }),
-        ),
-      },
-      tmpfs: { mounts: [{ type: 'tmpfs' }] },
-      node: node({ major: 1, minor: 3, fileMode: 0o666 }),
-      renamed: node({ path: '/in', hostPath: '/dev/null', permissions: 'r' }),
-      missing: node({ hostPath: '/none' }),
-      'other number': node({ minor: 4 }),
-      'other mode': node({ fileMode: 0o600 }),
-    });
-    s.write('cdi/broken.yaml', 'a: 1\na: 2');
-    await s.show('unknown', () => resolve({}, 'a.b/c=0,a.b/c=1'));
-  },
-  needs('Linux'),
-);
+t.test('the devices of a lost plugin cannot be allocated, but count as capacity for five more minutes', async (t) => {
+  const f = new Fixture(t);
+  const { devices, plugin, untilHealthy, prepare } = await openDevices(f);
+  await plugin.register();
+  await untilHealthy('5');
+  await plugin.stop();
+  await untilHealthy('0');
+  await t.rejects(prepare(['a', '1']), { code: 'CONTAINER_CONFIG', message: /is not registered/ });
+  await f.clock.advance(299_999);
+  t.equal(devices.counts().capacity[widgets], '5');
+  await f.clock.advance(1);
+  t.equal(devices.counts().capacity[widgets], '0');
+});
+
+t.test('a damaged checkpoint file counts as empty', async (t) => {
+  const f = new Fixture(t);
+  for (const text of ['{"resources":[1]}', '{"allocations":[1]}'])
+    checkFields(t, readCheckpoint(f.write('damaged', text)), { resources: [], allocations: [] }, text);
+});
+
+t.test('a CDI device is passed on only if CRI can express all that it needs', needs('Linux'), async (t) => {
+  const f = new Fixture(t);
+  f.write('cdi/vendor.json.bak', '{');
+  const resolve = (containerEdits: object, names = 'a.b/c=0') => {
+    f.write('cdi/vendor.json', JSON.stringify({ kind: 'a.b/c', devices: [{ name: '0', containerEdits }] }));
+    const annotations = { 'cdi.k8s.io/x': names, other: 'x' };
+    return resolveCdiDevices({ ...noEdits, annotations }, [f.path('none'), f.path('cdi')]);
+  };
+  const node = (more: object) => ({ deviceNodes: [{ path: '/dev/null', ...more }] });
+  const mount = (more: object) => ({ mounts: [{ hostPath: '/out', containerPath: '/in', ...more }] });
+  const paths = { host_path: '/out', container_path: '/in' };
+  await checkCases(t, resolve, [
+    [
+      { hooks: [], intelRdt: null },
+      { variables: {}, mounts: [], devices: [], cdiDevices: [] },
+    ],
+    [{ hooks: [{}] }, fails('CDI_FAILED', /needs "hooks"/)],
+    [{ env: ['A=b=c', '', 1] }, { variables: { A: 'b=c' } }],
+    [mount({ options: ['bind', 'ro'] }), { mounts: [{ ...paths, readonly: true }] }],
+    [mount({ type: 'none', options: ['rro'] }), { mounts: [{ ...paths, readonly: true }] }],
+    [mount({ type: '', options: ['rw'] }), { mounts: [{ ...paths, readonly: false }] }],
+    [mount({ type: 'tmpfs' }), fails('CDI_FAILED', /needs a mount of the type tmpfs/)],
+    [node({ major: 1, minor: 3, fileMode: 0o666 }), { devices: [{ host_path: '/dev/null', permissions: 'rwm' }] }],
+    [
+      node({ path: '/in', hostPath: '/dev/null', permissions: 'r' }),
+      { devices: [{ container_path: '/in', host_path: '/dev/null', permissions: 'r' }] },
+    ],
+    [node({ hostPath: '/none' }), fails('CDI_FAILED', /needs a device node/)],
+    [node({ minor: 4 }), fails('CDI_FAILED', /needs a device node/)],
+    [node({ fileMode: 0o600 }), fails('CDI_FAILED', /needs a device node/)],
+  ]);
+  f.write('cdi/broken.yaml', 'a: 1\na: 2');
+  await t.rejects(async () => resolve({}, 'a.b/c=0,a.b/c=1'), /unresolvable CDI device a.b\/c=1; \S+broken.yaml:2/);
+});

@@ -9,7 +9,7 @@ import {
 } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import type { ContainerView, PodView, SandboxView } from '@flotilla/kubelet';
-import type { Scene } from './transcript.ts';
+import type { Fixture } from './fixture.ts';
 
 /** Makes every field optional, at any depth. */
 export type Sketch<T> = T extends (...args: infer A) => unknown
@@ -77,10 +77,10 @@ export const exited = (name: string, exitCode: number, more: Partial<ContainerVi
 export const apiError = (reason: string): ApiError => new ApiError(fake({ reason, message: reason }));
 
 /**
- * Returns a client that serves `objects`, whose keys are `Kind/name` or `Kind/namespace/name`. It notes writes without
+ * Returns a client that serves `objects`, whose keys are `Kind/name` or `Kind/namespace/name`. It records writes without
  * applying them. Its calls can be intercepted under names such as `get Node`.
  */
-export function fakeClient(s: Scene, objects: Record<string, object | undefined> = {}): ApiClient {
+export function fakeClient(f: Fixture, objects: Record<string, object | undefined> = {}): ApiClient {
   return fake({
     resource({ kind }) {
       const get = async ({ namespace, name }: KubeObject['metadata']) =>
@@ -91,13 +91,13 @@ export function fakeClient(s: Scene, objects: Record<string, object | undefined>
           .map((key) => objects[key]),
       });
       return {
-        get: s.stub(`get ${kind}`, get),
-        list: s.spy(`list ${kind}`, list),
-        create: s.spy(`create ${kind}`, async (object: object) => ({ ...object, ...objects[kind] })),
-        update: s.spy(`update ${kind}`, async (object) => object),
-        patch: s.spy(`patch ${kind}`, get),
-        delete: s.spy(`delete ${kind}`),
-        subresource: (name: string) => ({ create: s.spy(`create ${name}`, async () => objects[name]) }),
+        get: f.stub(`get ${kind}`, get),
+        list: f.spy(`list ${kind}`, list),
+        create: f.spy(`create ${kind}`, async (object: object) => ({ ...object, ...objects[kind] })),
+        update: f.spy(`update ${kind}`, async (object) => object),
+        patch: f.spy(`patch ${kind}`, get),
+        delete: f.spy(`delete ${kind}`),
+        subresource: (name: string) => ({ create: f.spy(`create ${name}`, async () => objects[name]) }),
       };
     },
   });
