@@ -8,7 +8,7 @@ import { GrpcJsConnection } from './grpc-js/connection.ts';
 import { BuiltinConnection, type EncodedHead } from './grpc/call-connection.ts';
 import {
   type ChannelContext,
-  type ChannelTls,
+  type RenewableTls,
   connectorTo,
   parseSocketAddress,
   channelTlsOptions,
@@ -48,7 +48,7 @@ interface ChannelSettings {
   /** The server's address, as `host:port` or `unix:PATH`. */
   readonly target: string;
   /** The TLS settings. If they are omitted, the connection is plaintext. */
-  readonly tls?: ChannelTls | ChannelContext;
+  readonly tls?: RenewableTls | ChannelContext;
   /** The maximum size of a received message in bytes, both before and after decompression. Default: 4 MiB. */
   readonly maxReceiveBytes?: number;
   /** The maximum delay between reconnection attempts, in milliseconds. Default: 1,000. */
@@ -111,9 +111,11 @@ export function openChannel(options: ChannelOptions): Channel {
 }
 
 function connectionFactory(
-  { engine, target, tls, connect, keepaliveMs = 10_000, keepaliveTimeoutMs = 10_000 }: ChannelOptions,
+  settings: ChannelOptions,
   shared: Pick<CallChannelOptions, 'authority' | 'maxReceiveBytes'>,
 ): CallChannelOptions['open'] {
+  const { engine, target, tls, connect, keepaliveMs = 10_000, keepaliveTimeoutMs = 10_000 } = settings;
+  if (typeof tls === 'function') return (user) => connectionFactory({ ...settings, tls: tls() }, shared)(user);
   const keepalive = { keepaliveMs, keepaliveTimeoutMs };
   if (engine === 'grpc-js') {
     const address = parseSocketAddress(target);

@@ -2,7 +2,7 @@
  * The public API of the wire package: protobuf messages, service tables, and the gRPC server and client that use them.
  */
 export { authpb, etcdserverpb, flotilla, grpc, mvccpb, v3electionpb, v3lockpb } from '../gen/wire.js';
-export type { ChannelContext, ChannelTls } from './sockets/channel-socket.ts';
+export type { ChannelContext, ChannelTls, RenewableTls } from './sockets/channel-socket.ts';
 export {
   type CallOf,
   type CallOptions,

@@ -3,7 +3,7 @@
  * endpoints.
  */
 import { type Clock, type Logger, type Randomness, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
-import type { ChannelTls, GrpcEngine } from '@flotilla/wire';
+import type { GrpcEngine, RenewableTls } from '@flotilla/wire';
 import { createCaller } from './caller.ts';
 import { probeEndpoints } from './endpoint-probe.ts';
 import { createEndpoints } from './endpoints.ts';
@@ -23,13 +23,16 @@ export interface EtcdClientOptions {
   /** The endpoints, each as `host:port`, `http://host:port` or `https://host:port`. At least one is required. */
   readonly endpoints: readonly string[];
   /** The TLS configuration, required for `https://` endpoints. If set, endpoints without a scheme also use TLS. */
-  readonly tls?: ChannelTls;
+  readonly tls?: RenewableTls;
   /** The user to log in as, for all calls except `maintenance.snapshot`. */
   readonly login?: Credentials;
   /** Default: `builtin`. */
   readonly engine?: GrpcEngine;
-  /** Probes the endpoint in use every second, so that idle watches also leave a member that hangs. Default: false. */
-  readonly probesEndpoints?: boolean;
+  /**
+   * If set, the endpoint in use is probed every second, so that idle watches also leave a member that hangs. It is told
+   * each time whether any endpoint serves.
+   */
+  readonly onProbed?: (isServing: boolean) => void;
   /** Timeout of a call including all retries, in milliseconds, unless the call overrides it. Default: 10,000. */
   readonly timeoutMs?: number;
   /** Milliseconds to wait for an endpoint's response before a read is retried on the next. Default: 3,000. */
@@ -87,7 +90,7 @@ export function createEtcdClient(options: EtcdClientOptions): EtcdClient {
     logger,
   });
   const firstEndpointOutage = prefersFirst ? preferFirst(endpoints, clock) : () => undefined;
-  if (options.probesEndpoints === true && endpoints.all.length > 1) void probeEndpoints(endpoints, clock);
+  if (options.onProbed) void probeEndpoints(endpoints, clock, options.onProbed);
   const login = options.login && createLogin(options.login, clock, endpoints.closed);
   const caller = createCaller({
     endpoints,

@@ -2,7 +2,7 @@
  * Moves the client away from a member that hangs or is partitioned. A client that only watches would otherwise take the
  * member's silence for an absence of changes. HTTP/2 pings are too slow for this: etcd allows only one in five seconds.
  */
-import { type Clock, sleep } from '@flotilla/base';
+import type { Clock } from '@flotilla/base';
 import { isPassing } from './caller.ts';
 import type { Endpoint, Endpoints } from './endpoints.ts';
 
@@ -10,7 +10,11 @@ const probePeriodMs = 1000;
 const probeTimeoutMs = 750;
 
 /** Probes the endpoint in use until the client is closed. Never rejects. */
-export async function probeEndpoints(endpoints: Endpoints, clock: Clock): Promise<void> {
+export async function probeEndpoints(
+  endpoints: Endpoints,
+  clock: Clock,
+  report: (isServing: boolean) => void,
+): Promise<void> {
   const { closed } = endpoints;
   const options = { timeoutMs: probeTimeoutMs, signal: closed, metadata: { hasleader: 'true' } };
   // A refusal, such as for missing credentials, also shows that the member responds.
@@ -21,14 +25,18 @@ export async function probeEndpoints(endpoints: Endpoints, clock: Clock): Promis
     );
 
   for (;;) {
-    await sleep(clock, probePeriodMs, closed);
+    await new Promise<void>((resolve) => void clock.after(probePeriodMs, resolve, { unref: true }));
     if (closed.aborted) return;
     const { moved } = endpoints;
     const suspect = endpoints.current();
-    if (await isServing(suspect)) continue;
+    if (await isServing(suspect)) {
+      report(true);
+      continue;
+    }
     // The suspect is asked again, because the first probe also times out if this process was busy.
     const results = await Promise.all(endpoints.all.map(isServing));
     const serving = endpoints.all.filter((_, index) => results[index]);
+    report(serving.length > 0);
     if (serving[0] && !serving.includes(suspect) && !moved.aborted) {
       endpoints.moveTo(serving[0], `${suspect.name} does not serve`);
     }

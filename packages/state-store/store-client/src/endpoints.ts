@@ -7,9 +7,9 @@ import { setMaxListeners } from 'node:events';
 import { type Logger, OperatingError, type Randomness } from '@flotilla/base';
 import {
   type Channel,
-  type ChannelTls,
   type ConnectLimits,
   type GrpcEngine,
+  type RenewableTls,
   RpcError,
   type ServiceClient,
   StatusCode,
@@ -84,7 +84,7 @@ export interface Endpoints {
 
 export interface EndpointsOptions {
   readonly endpoints: readonly string[];
-  readonly tls: ChannelTls | undefined;
+  readonly tls: RenewableTls | undefined;
   readonly engine: GrpcEngine;
   /** If true, `connect` rejects an endpoint whose cluster ID differs from that of the first endpoint that responded. */
   readonly pinsCluster: boolean;
@@ -190,10 +190,10 @@ interface ParsedEndpoint {
   readonly name: string;
   /** The address to dial, as `host:port`. */
   readonly target: string;
-  readonly tls: ChannelTls | undefined;
+  readonly tls: RenewableTls | undefined;
 }
 
-function parseEndpoints(names: readonly string[], tls: ChannelTls | undefined): readonly ParsedEndpoint[] {
+function parseEndpoints(names: readonly string[], tls: RenewableTls | undefined): readonly ParsedEndpoint[] {
   const problems: string[] = [];
   const parsed = names.map((name) => {
     const match = /^(?:(https?):\/\/)?([^/\s]+:\d+)\/?$/.exec(name);

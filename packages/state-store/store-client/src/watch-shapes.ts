@@ -17,6 +17,8 @@ export interface WatchOptions extends KeyRange {
    * for a consumer that then lists the keys again.
    */
   readonly startsOver?: boolean;
+  /** Called whenever a stream has ended, before the watch opens the next one. */
+  readonly onInterrupted?: () => void;
   readonly signal?: AbortSignal;
 }
 

@@ -85,6 +85,7 @@ export function openWatch(options: WatchOptions, parts: WatchParts): Watch {
       } finally {
         unlink();
         requests.end();
+        options.onInterrupted?.();
         if (options.startsOver === true) position = { next: 0, created: false };
       }
       await sleep(clock, backoff.nextMs(), ...stops);

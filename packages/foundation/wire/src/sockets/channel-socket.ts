@@ -17,6 +17,9 @@ export interface ChannelTls {
   readonly serverName?: string;
 }
 
+/** A function is called for each new connection, and must not throw. */
+export type RenewableTls = ChannelTls | (() => ChannelTls);
+
 /** TLS settings for a channel that use an existing `SecureContext` instead of PEM data. */
 export interface ChannelContext {
   readonly context: SecureContext;
