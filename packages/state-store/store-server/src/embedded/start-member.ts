@@ -4,16 +4,12 @@
  */
 import { Worker } from 'node:worker_threads';
 import { OperatingError, endAfter, endAll, markHandled, unlessAborted } from '@flotilla/base';
+import { memberThreadUrl } from './host.ts';
 import { buildMemberFlags } from './member-flags.ts';
 import type { EmbeddedMember, StartMemberOptions } from './member-options.ts';
 import type { ThreadCalls, ThreadData, ThreadReply, ThreadRequest } from './member-thread.ts';
 
-/**
- * Starts a member, and resolves when it votes and serves clients. That needs a quorum, for which it waits without a time
- * limit. If the start fails, nothing is left running.
- * @throws OperatingError `INVALID_OPTIONS`; `ABORTED`; `LISTEN_FAILED`; `NOT_FOUNDED` if the member has no data, no peer
- *   and no `bootstrap`; `DATA_LOST`, `DATA_FOREIGN` or another error of the data directory.
- */
+/** Starts a member, and resolves when it votes and serves clients. If the start fails, nothing is left running. */
 export async function startMember(options: StartMemberOptions): Promise<EmbeddedMember> {
   const { call, terminate } = startThread({ flags: buildMemberFlags(options), logLevel: options.logLevel ?? 'warn' });
   const stopped = endAll([() => call('run'), terminate]);
@@ -43,7 +39,7 @@ function startThread(workerData: ThreadData) {
   // The application's own flags, such as loaders and `--input-type`, are not meant for this thread.
   // Node must not track its descriptors: the file thread closes some of them, and Node would close their numbers again.
   const options = { workerData, execArgv: [], trackUnmanagedFds: false };
-  const worker = new Worker(new URL('./member-thread.js', import.meta.url), options);
+  const worker = new Worker(memberThreadUrl, options);
   const pending = new Map<number, { resolve(value: unknown): void; reject(error: unknown): void }>();
   let lastId = 0;
   let hasExited = false;

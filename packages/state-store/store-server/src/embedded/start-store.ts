@@ -29,6 +29,7 @@ import {
   openStoreDirectory,
   withLostDataRemedy,
 } from './store-directory.ts';
+import { startThreadClock } from './thread-clock.ts';
 
 export type { Store, StoreMember, FlagValue, StartStoreOptions } from './options.ts';
 export type { EmbeddedMember, EmbeddedMemberStatus, MemberTlsFiles, StartMemberOptions } from './member-options.ts';
@@ -47,12 +48,7 @@ const reservedFlags = ['listen-client-urls', 'listen-peer-urls', 'force-new-clus
  */
 const nearTiming = { 'heartbeat-interval': 50, 'election-timeout': 500 };
 
-/**
- * Starts an embedded store. Resolves when the store is serving: a leader is elected, and each member has had a write
- * acknowledged. If the start fails, no member is left running.
- * @throws OperatingError `INVALID_OPTIONS`, listing every problem; or the member's own error if a data directory is
- *   lost, corrupt, in use or belongs to another cluster.
- */
+/** Resolves when a leader is elected, and each member has had a write acknowledged. A failed start leaves nothing running. */
 export async function startStore(asked: StartStoreOptions = {}): Promise<Store> {
   const { members: count = 1, dataDir } = asked;
   const values = flagValues(count, asked);
@@ -79,10 +75,11 @@ async function startMembers(options: readonly StoreOptions[], directory: StoreDi
   /** The ids of the members on one side of the partition. Empty if there is no partition. */
   let side: readonly bigint[] = [];
   const areApart = (one: bigint, other: bigint): boolean => side.includes(one) !== side.includes(other);
+  const clock = startThreadClock();
   const started = await Promise.allSettled(
     onOneDisk(options).map(async (given) => {
       let id = 0n;
-      const own = { ...given, isCutOff: (peer: bigint) => areApart(id, peer) };
+      const own = { ...given, clock, isCutOff: (peer: bigint) => areApart(id, peer) };
       const first = await openMember(own);
       id = first.status().memberId;
       return { id, first, ...restartableMember(first, own) };
@@ -94,6 +91,7 @@ async function startMembers(options: readonly StoreOptions[], directory: StoreDi
     closed.abort();
     // Close all members at once and wait for each, so that nothing stays open even if one fails.
     const results = await Promise.allSettled(members.map((member) => member.closeForGood()));
+    clock.cancel();
     await directory?.close();
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   };
