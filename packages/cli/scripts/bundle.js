@@ -7,7 +7,7 @@
  * and LICENSES.txt. The Makefile knows a complete bundle by that last file. `--into DIRECTORY` writes the bundle elsewhere.
  */
 import { copyFileSync, cpSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
+import { createRequire, isBuiltin } from 'node:module';
 import { basename } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
@@ -114,6 +114,24 @@ const ownFiles = {
   },
 };
 
+/** Returns code that loads a built-in module. It also works in a user's ES module bundle, which has no `require`. */
+const loadBuiltin = (name) => `(process.getBuiltinModule?.('node:${name}') ?? require('node:${name}'))`;
+
+/** An esbuild plugin for the files that users may bundle again. */
+const portableBuiltins = {
+  name: 'portable-builtins',
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^[a-z]/ }, ({ path, namespace }) =>
+      namespace !== 'portable' && isBuiltin(path)
+        ? { path: path.replace(/^node:/, ''), namespace: 'portable' }
+        : undefined,
+    );
+    onLoad({ filter: /./, namespace: 'portable' }, ({ path }) => ({
+      contents: `module.exports = ${loadBuiltin(path)};`,
+    }));
+  },
+};
+
 /** The text of every script that `readScript` can load, by file name. The bundle embeds this table. */
 const scripts = {};
 for (const directory of workspaces.values()) {
@@ -173,7 +191,7 @@ const threads = {
   },
   plugins,
 };
-const bundleUrl = "const bundleUrl=require('node:url').pathToFileURL(__filename).href;";
+const bundleUrl = `const bundleUrl=${loadBuiltin('url')}.pathToFileURL(typeof __filename==='string'?__filename:'/').href;`;
 const script = {
   ...options,
   format: 'cjs',
@@ -189,13 +207,19 @@ const starters = {
     'cluster-thread': 'packages/sdk/dist/test-cluster/cluster-thread.js',
   },
 };
+const inject = ['packages/cli/scripts/real-timers.js'];
 const libraries = [
   { 'level-binding': 'node_modules/classic-level/binding.js' },
   { x509: 'packages/cli/scripts/x509.js' },
-  { 'grpc-js': loaded.resolve('@grpc/grpc-js') },
   { undici: loaded.resolve('undici') },
   { 'age-encryption': loaded.resolve('age-encryption') },
 ].map((entryPoints) => ({ ...script, entryPoints }));
+const grpcJs = {
+  ...script,
+  entryPoints: { 'grpc-js': loaded.resolve('@grpc/grpc-js') },
+  inject,
+  plugins: [portableBuiltins],
+};
 /** The modules that programs import from the package. */
 const publicEntries = {
   store: 'packages/sdk/dist/store',
@@ -213,24 +237,31 @@ const throughClient = {
   },
 };
 /**
- * Returns the first statements of a public module that starts servers. They explain the two places where it can't work,
- * before loading LevelDB or listening on a port fails with an obscure error.
+ * The first statements of `flotilla/cluster`. They explain the two places where it can't work, before loading LevelDB or
+ * listening on a port fails with an obscure error.
  */
-const refuseUnsupportedHost = (specifier) => `
+const refuseUnsupportedHost = `
 if (typeof __dirname === 'undefined' || !require('node:fs').existsSync(__dirname + '/level-binding.cjs'))
-  throw new Error("${specifier} can't be bundled, because it loads files of its package: " +
-    'mark the package as external (for esbuild, --external:${specifier.split('/')[0]})');
+  throw new Error("flotilla/cluster can't be bundled, because it loads files of its package: " +
+    'mark the package as external (for esbuild, --external:flotilla)');
 if (process.versions.bun)
-  throw new Error("${specifier} does not run on Bun, whose servers can't take over a listening socket: " +
+  throw new Error("flotilla/cluster does not run on Bun, whose servers can't take over a listening socket: " +
     'run this program with Node, or connect to a cluster that "flotilla up" has started');
 `;
+// Keep lines short, because Node prints the whole source line that threw an uncaught error.
+const library = { ...script, lineLimit: 120, plugins: [...plugins, portableBuiltins] };
+const libraryOptions = {
+  store: { ...library, inject },
+  client: library,
+  cluster: {
+    ...library,
+    banner: { js: `"use strict";${refuseUnsupportedHost}${bundleUrl}` },
+    plugins: [throughClient, ...plugins],
+  },
+};
 const publicFiles = Object.entries(publicEntries).map(([name, path]) => ({
-  ...script,
+  ...libraryOptions[name],
   entryPoints: { [name]: `${path}.js` },
-  banner: { js: `"use strict";${name === 'client' ? '' : refuseUnsupportedHost(`flotilla/${name}`)}${bundleUrl}` },
-  // Keep lines short, because Node prints the whole source line that threw an uncaught error.
-  lineLimit: 120,
-  plugins: name === 'cluster' ? [throughClient, ...plugins] : plugins,
 }));
 /** Build options for the web dashboard, which the API server serves. */
 const dashboard = {
@@ -247,16 +278,9 @@ const dashboard = {
   logLevel: 'warning',
   metafile: true,
 };
-/** Build options for the shared script of the package `flotilla-store`. */
-const storeScript = {
-  ...script,
-  banner: { js: `"use strict";${refuseUnsupportedHost('flotilla-store')}${bundleUrl}` },
-  lineLimit: 120,
-  plugins,
-};
 const built = await Promise.all([
   linkPrograms({ ...options, entryPoints: programs, define: script.define, plugins }, `${outdir}.new/programs.chunks`),
-  ...[threads, starters, ...libraries, ...publicFiles, dashboard].map((one) => build(one)),
+  ...[threads, starters, ...libraries, grpcJs, ...publicFiles, dashboard].map((one) => build(one)),
 ]);
 const prebuilds = `${root}node_modules/classic-level/prebuilds`;
 for (const system of levelSystems) {
@@ -274,7 +298,7 @@ if (isComplete) {
       command: 'packages/state-store/store-server/dist/bin.js',
       threads: threads.entryPoints,
     };
-    await writeStorePackage({ bundle: `${outdir}.new`, metafiles, options: storeScript, entries });
+    await writeStorePackage({ bundle: `${outdir}.new`, metafiles, options: libraryOptions.store, entries });
   }
   const bundled = listBundledLibraries({
     metafiles,

@@ -1,6 +1,7 @@
 /** `flotilla/store`: a client for the store, and a store that runs inside the program. */
-export { startMember, startStore } from '@flotilla/store-server/embedded';
 export type * from '@flotilla/store-server/embedded';
 export type * from './store/api.ts';
 export { connect } from './store/connect.ts';
+export { startMember, startStore } from './store/embedded.ts';
 export { isStoreError } from './store/errors.ts';
+export type * from './store/recipes/api.ts';

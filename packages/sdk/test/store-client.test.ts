@@ -1,8 +1,9 @@
 /** Tests the decisions of the store's client that need no server. test/integration/store-client/ has the others. */
-import { createManualClock, sleep } from '@flotilla/base';
+import { createManualClock, silentLogger, sleep } from '@flotilla/base';
 import type { EtcdClient, KeepAliveOptions } from '@flotilla/store-client';
 import t from 'tap';
 import type { Connection } from '../dist/store/connection.js';
+import { Connectivity } from '../dist/store/connectivity.js';
 import { createRootKeys } from '../dist/store/keys.js';
 import { openSession } from '../dist/store/session.js';
 import { resolveSettings } from '../dist/store/settings.js';
@@ -22,6 +23,8 @@ async function openSlowSession() {
     {
       etcd: { lease } as unknown as EtcdClient,
       clock: { ...clock, monotonicMs: () => clock.monotonicMs() + state.blockedMs },
+      logger: silentLogger,
+      connectivity: new Connectivity(silentLogger),
       timeoutMs: 1,
       closed: new AbortController().signal,
       sessions: new Set(),
@@ -82,7 +85,7 @@ t.test('put refuses options that would leave a key permanent by mistake', async 
   const connection = { etcd: { kv: { put: write, txn: write } }, clock, closed: new AbortController().signal };
   const keys = createRootKeys(connection as unknown as Connection);
   const invalid = { code: 'ETCD_INVALID_ARGUMENT', message: /expected \{ session/ };
-  const mistakes: readonly object[] = [session, { ttlSeconds: 5 }, { lease: session.leaseId }];
+  const mistakes: readonly object[] = [session, { ttl: 5 }, { lease: session.leaseId }];
   for (const options of mistakes) {
     await t.rejects(keys.put('key', '', options), invalid);
     await t.rejects(

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
+import { startStore } from 'flotilla/store';
 import t from 'tap';
 import { runCommand } from '../../support/cluster.ts';
 import { installPackage, repository } from './installed-package.ts';
@@ -71,18 +72,37 @@ t.test('a program that installs the npm package can embed the store by importing
     },
   );
 
-  await t.test('flotilla/store says what to do when it is bundled, or runs on Bun', async (t) => {
-    await t.rejects(runProgram(`process.versions.bun = '1'; await import('flotilla/store');`), /Error: .*with Node/);
-    await writeFile(join(directory, 'entry.mjs'), `import { startStore } from 'flotilla/store'; startStore();`);
-    for (const [format, file] of [
-      ['cjs', 'out.cjs'],
-      ['esm', 'out.mjs'],
-    ] as const) {
-      const flags = ['--bundle', '--platform=node', `--format=${format}`, `--outfile=${file}`];
-      await run(join(repository, 'node_modules/esbuild/bin/esbuild'), ['entry.mjs', ...flags], { cwd: directory });
-      await t.rejects(run(process.execPath, [file], { cwd: directory }), /Error: .*--external:flotilla/);
-    }
-  });
+  await t.test(
+    'a bundled client works, and an embedded store says what to do when it is bundled or runs on Bun',
+    async (t) => {
+      await t.rejects(
+        runProgram(`process.versions.bun = '1'; await (await import('flotilla/store')).startStore();`),
+        /Error: .*with Node/,
+      );
+      const store = await startStore();
+      t.teardown(() => store.close());
+      await writeFile(
+        join(directory, 'entry.mjs'),
+        `import { connect, startStore } from 'flotilla/store';
+       connect({ endpoints: ${JSON.stringify(store.endpoints)} }).then(async (client) => {
+         console.log(await client.withLock('lock', (lock) => lock.update('key', () => 'written')));
+         await client.close();
+         await startStore();
+       });`,
+      );
+      for (const [format, file] of [
+        ['cjs', 'out.cjs'],
+        ['esm', 'out.mjs'],
+      ] as const) {
+        const flags = ['--bundle', '--platform=node', `--format=${format}`, `--outfile=${file}`];
+        await run(join(repository, 'node_modules/esbuild/bin/esbuild'), ['entry.mjs', ...flags], { cwd: directory });
+        await t.rejects(run(process.execPath, [file], { cwd: directory }), {
+          stdout: 'written\n',
+          stderr: /Error: .*--external:flotilla/,
+        });
+      }
+    },
+  );
 
   await t.test('startStore with a dataDir keeps its data from one process to the next', async (t) => {
     const program = (act: string): string => `

@@ -64,14 +64,6 @@ for (const kind of serverKinds.filter((one) => one !== ourThree)) {
       tls: { ca: files.authority.ca, cert: readFileSync(cert), key: readFileSync(key) },
     });
     t.teardown(() => server.stop());
-    const guide = readFileSync(join(root, 'docs/guides/store-client.md'), 'utf8');
-    const examples = [...guide.matchAll(/```js\n(.*?)\n```/gs)].map(([, code = '']) => code);
-    t.strictSame(
-      examples.filter((code) => code.split('\n').length > 10),
-      [],
-      'no example has more than ten lines',
-    );
-    const program = examples.join('\n');
     const env = {
       FLOTILLA_STORE_ENDPOINTS: server.targets.join(),
       FLOTILLA_STORE_SERVER_NAME: 'localhost',
@@ -79,11 +71,16 @@ for (const kind of serverKinds.filter((one) => one !== ourThree)) {
       FLOTILLA_STORE_CERT: cert,
       FLOTILLA_STORE_KEY: key,
     };
-    const output = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program], {
-      cwd: root,
-      env,
-    });
-    const stdout = [...program.matchAll(/console\.log.* \/\/ (.*\n)/g)].map(([, line]) => line).join('');
-    t.strictSame(output, { stdout, stderr: '' });
+    for (const name of ['store-client', 'store-recipes']) {
+      const guide = readFileSync(join(root, `docs/guides/${name}.md`), 'utf8');
+      const examples = [...guide.matchAll(/```js\n(.*?)\n```/gs)].map(([, code = '']) => code);
+      const tooLong = examples.filter((code) => code.split('\n').length > 10);
+      t.strictSame(tooLong, [], 'no example has more than ten lines');
+      const program = examples.join('\n');
+      const args = ['--input-type=module', '-e', program];
+      const output = await promisify(execFile)(process.execPath, args, { cwd: root, env });
+      const stdout = [...program.matchAll(/console\.log.* \/\/ (.*\n)/g)].map(([, line]) => line).join('');
+      t.strictSame(output, { stdout, stderr: '' }, name);
+    }
   });
 }

@@ -33,6 +33,12 @@ export async function testKeys(t: Test, store: Members): Promise<void> {
       (options) => client.deletePrefix('o/', options),
       (options) => client.update('o', String, options),
       (options) => client.transact(String, options),
+      (options) => client.count(options),
+      (options) => client.register('o', '', options),
+      (options) => client.transact((tx) => tx.list(options)),
+      (options) => client.semaphore('o', 1).acquire(options),
+      (options) => client.queue('o').work(String, options),
+      (options) => client.shards('o', options, String),
       (options) => client.watch('o', options),
       (options) => client.view('o', options),
       (options) => client.session(options),
@@ -97,6 +103,119 @@ export async function testKeys(t: Test, store: Members): Promise<void> {
     t.strictSame([...seen, await client.get('tx/a')], [undefined, 'changed', '3']);
     t.throws(() => ended.delete('tx/a'), /has ended/);
     await t.rejects(collect(await client.watch('tx/', { fromRevision: 1 })), { code: 'ETCD_COMPACTED' });
+  });
+
+  await t.test('updates of one key share commits, and only the one that fails is lost', async (t) => {
+    const add = (through = client) => through.json<number>().update('burst', (count = 0) => count + 1);
+    const before = await client.put('burst', '0');
+    const results = await Promise.all(Array.from({ length: 1000 }, () => add()));
+    t.ok(
+      results.every((count, index) => count === index + 1),
+      'each caller gets its own result, in order',
+    );
+    t.ok((await client.put('burst', '0')) - before < 200);
+    const others = await Promise.all(Array.from({ length: 10 }, () => store.connect(t)));
+    await Promise.all(others.flatMap((other) => Array.from({ length: 100 }, () => add(other))));
+    t.equal(await client.get('burst'), '1000');
+
+    const cancel = new AbortController();
+    const hang = () => new Promise<string>(() => cancel.abort());
+    const outcomes = await Promise.allSettled([
+      client.update('mixed', () => 'a'),
+      client.update('mixed', () => Promise.reject(new Error('refused'))),
+      client.update('mixed', hang, { signal: cancel.signal }),
+      client.update('mixed', (text) => `${text}b`),
+      client.update('mixed', () => 'x'.repeat(1_600_000)),
+    ]);
+    t.strictSame(
+      outcomes.map((one) => (one.status === 'fulfilled' ? one.value : (one.reason.code ?? one.reason.message))),
+      ['a', 'refused', 'ETCD_CANCELLED', 'ab', 'ETCD_REQUEST_TOO_LARGE'],
+    );
+  });
+
+  await t.test('a range in a transaction shows its own writes, and conflicts with any change within it', async (t) => {
+    const keys = client.text('range/');
+    const changes = [
+      () => keys.put('bb', ''),
+      () => keys.delete('bb'),
+      () => keys.put('a', '2'),
+      () => keys.put('z', ''),
+    ];
+    for (const key of 'abcde') await keys.put(key, '1');
+    const seen: string[] = [];
+    await keys.transact(async (tx) => {
+      tx.delete('b');
+      tx.put('aa', 'own');
+      seen.push((await tx.list({ limit: 3 })).map(({ key, value }) => `${key}=${value}`).join());
+      await changes.shift()?.();
+    });
+    t.strictSame(seen, ['a=1,aa=own,c=1', 'a=1,aa=own,bb=', 'a=1,aa=own,c=1', 'a=2,aa=own,c=1']);
+    const counts = [
+      keys.count(),
+      keys.count({ from: 'b', before: 'z' }),
+      keys.transact((tx) => tx.count({ prefix: 'a' })),
+    ];
+    t.strictSame(await Promise.all(counts), [6, 3, 2]);
+  });
+
+  await t.test('keys expire, also after an update, and long ones share a lease that may vanish', async (t) => {
+    const keys = client.text('ttl/');
+    await keys.transact((tx) => tx.put('short', 'a', { ttlSeconds: 2 }));
+    await keys.update('short', () => 'b');
+    const leaseOf = async (key: string) => {
+      await keys.put(key, '', { ttlSeconds: 3600 });
+      return (await client.etcd.kv.range({ key: `ttl/${key}` })).kvs[0]?.lease ?? 0n;
+    };
+    const lease = await leaseOf('one');
+    t.equal(await leaseOf('two'), lease);
+    t.equal((await client.etcd.lease.timeToLive(lease)).grantedTtlSeconds, 3660);
+    await client.etcd.lease.revoke(lease);
+    t.not(await leaseOf('three'), lease);
+    await until(() => keys.count(), { equals: 1 });
+  });
+
+  await t.test('a list and a watch can go on past an invalid value', async (t) => {
+    const [keys, skipped] = [client.json('bad/'), [] as string[]];
+    const onInvalid = (_: Error, key: string) => void skipped.push(key);
+    const watch = await keys.watch('', { onInvalid });
+    await client.put('bad/a', '{');
+    await client.put('bad/b', '1');
+    await t.rejects(collect(keys.list()), { code: 'ETCD_INVALID_VALUE' });
+    t.match(await collect(keys.list({ onInvalid })), [{ key: 'b' }]);
+    t.match((await watch[Symbol.asyncIterator]().next()).value, { key: 'b', value: 1 });
+    t.strictSame(skipped, ['a', 'a']);
+  });
+
+  await t.test('a registration returns after a deletion or a lost lease, and yields to a later one', async (t) => {
+    const read = async () => (await client.etcd.kv.range({ key: 'registered' })).kvs[0];
+    const first = await client.register('registered', 'first');
+    await client.delete('registered');
+    await client.etcd.lease.revoke((await until(read)).lease);
+    await until(read);
+    const second = await client.register('registered', 'second');
+    t.equal(await client.get('registered'), 'second');
+    await second.close();
+    await until(() => client.get('registered'), { equals: 'first' });
+    await first.close();
+    t.equal(await read(), undefined);
+  });
+
+  await t.test('while the store hangs, the client says so and its views are stale', async (t) => {
+    const [logged, states] = [[] as string[], [] as string[]];
+    const log = (message: string) => void logged.push(message);
+    const other = await store.connect(t, { logger: { info: log, warn: log } });
+    other.onStateChange((state) => states.push(state));
+    const view = await other.view('hang/');
+    await other.register('hang/key', '', { ttlSeconds: 2 });
+    t.notOk(view.isStale);
+    const member = await store.leader();
+    await member.pause();
+    for await (const _ of view) if (view.isStale) break;
+    member.resume();
+    await until(() => !view.isStale && view.current.has('hang/key'));
+    await other.close();
+    t.strictSame(states.slice(-3), ['disconnected', 'connected', 'closed']);
+    t.ok(logged.includes('no member of the store is serving'));
   });
 
   await t.test('a view sets an invalid value aside, and closing the client ends all that it has opened', async (t) => {

@@ -84,6 +84,25 @@ export async function testLocks(t: Test, store: Members): Promise<void> {
     t.equal(await client.leader('boss'), undefined);
   });
 
+  await t.test('aborting the signal of lead ends the term, and resigns when the work has ended', async (t) => {
+    const stop = new AbortController();
+    const work = async (leadership: Lock) => {
+      stop.abort();
+      await t.rejects(leadership.put('late', ''), lost);
+      t.ok(await client.leader('stopped'));
+    };
+    await t.rejects(client.lead('stopped', 'me', work, { signal: stop.signal }), { code: 'ETCD_CANCELLED' });
+    t.equal(await client.leader('stopped'), undefined);
+  });
+
+  await t.test('a contender finds the one ahead behind many deeper locks', async (t) => {
+    const holder = await client.lock('deep');
+    await Promise.all(Array.from({ length: 20 }, (_, index) => client.lock(`deep/${index}`)));
+    t.equal(await client.tryLock('deep'), undefined);
+    await holder.release();
+    t.ok(await client.tryLock('deep'));
+  });
+
   for (const words of [
     ['lock', 'shared-lock'],
     ['elect', 'shared-election', 'theirs'],

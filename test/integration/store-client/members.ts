@@ -80,6 +80,11 @@ export async function startMembers(t: Teardown, [program = '', ...args]: readonl
   return {
     endpoints,
     admin,
+    /** Returns the number of watch events that the first member has sent. */
+    async eventsSent() {
+      const metrics = await (await fetch(`http://${endpoints[0]}/metrics`)).text();
+      return Number(/^etcd_debugging_mvcc_events_total (\S+)/m.exec(metrics)?.[1]);
+    },
     /** Waits until all members follow one leader. */
     leader,
     async connect(scope: Teardown, options?: ConnectOptions) {

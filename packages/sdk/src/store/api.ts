@@ -1,4 +1,6 @@
 /** The public types of the store's client. docs/guides/store-client.md shows them in use. */
+import type { Cluster, Kv, Lease, Maintenance, Watch, WatchOptions } from '@flotilla/store-client';
+import type { Semaphore, Shard, ShardOptions, WorkQueue } from './recipes/api.ts';
 
 export interface ConnectOptions {
   /**
@@ -6,40 +8,66 @@ export interface ConnectOptions {
    * certificates in the variables that `flotilla endpoints` prints.
    */
   readonly endpoints?: readonly string[];
-  /** Certificates and the key in PEM format, not their paths. */
-  readonly tls?: {
-    readonly ca: string | Uint8Array;
-    readonly cert?: string | Uint8Array;
-    readonly key?: string | Uint8Array;
-    /** The name to expect in the members' certificates. Default: the endpoint's host. */
-    readonly serverName?: string;
-  };
+  /** A function is called for each new connection, so it can return certificates that were renewed. */
+  readonly tls?: StoreTls | (() => StoreTls);
   readonly login?: { readonly user: string; readonly password: string };
   /** The time limit of each request, including its retries. Default: 10 s. */
   readonly timeoutMs?: number;
+  /** Receives failovers, outages and failed jobs. `console` fits. Default: nothing is logged. */
+  readonly logger?: Readonly<Record<'info' | 'warn', (message: string, fields: object) => void>>;
 }
+
+/** Certificates and the key in PEM format, not their paths. */
+export interface StoreTls {
+  readonly ca: string | Uint8Array;
+  readonly cert?: string | Uint8Array;
+  readonly key?: string | Uint8Array;
+  /** The name to expect in the members' certificates. Default: the endpoint's host. */
+  readonly serverName?: string;
+}
+
+/** `disconnected` means that no member with a leader answered the last check, which runs every second. */
+export type ConnectionState = 'connected' | 'disconnected' | 'closed';
 
 export interface Cancelable {
   readonly signal?: AbortSignal;
 }
 
-export interface PutOptions extends Cancelable {
-  /** Deletes the key when this session or lock ends. Default: the key is permanent. */
+/** Without either, a key is permanent. */
+export interface Lifetime {
+  /** Deletes the key when this session or lock ends. */
   readonly session?: Session;
+  /** Deletes the key after at least this many whole seconds. */
+  readonly ttlSeconds?: number;
 }
 
-export interface KeyListOptions extends Cancelable {
-  /** Lists only the keys that start with this. */
+export interface PutOptions extends Lifetime, Cancelable {}
+
+export interface Skipping {
+  /** Receives each value that can't be parsed, which is then skipped. Default: it throws `ETCD_INVALID_VALUE`. */
+  readonly onInvalid?: (error: StoreError, key: string) => void;
+}
+
+export interface KeyBounds {
+  /** Only the keys that start with this. */
   readonly prefix?: string;
-  /** Lists only the keys from this one on. */
+  /** Only the keys from this one on. */
   readonly from?: string;
-  /** Lists only the keys before this one. */
+  /** Only the keys before this one. */
   readonly before?: string;
+}
+
+export interface KeyListOptions extends KeyBounds, Skipping, Cancelable {
   /** The number of keys that one request fetches. Default: 500. */
   readonly pageSize?: number;
 }
 
-export interface KeyWatchOptions extends Cancelable {
+export interface TransactionListOptions extends KeyBounds {
+  /** Only this many keys, the first ones. */
+  readonly limit?: number;
+}
+
+export interface KeyWatchOptions extends Skipping, Cancelable {
   /** The first revision to deliver. Default: the next one. */
   readonly fromRevision?: number;
 }
@@ -74,7 +102,11 @@ export interface Keys<T> {
    * @throws StoreError `ETCD_COMPACTED` if that revision is compacted before the last page
    */
   list(options?: KeyListOptions): AsyncIterable<Entry<T>>;
-  /** Replaces a value atomically, and returns the new one. It is a {@link Keys.transact} on one key. */
+  count(options?: KeyBounds & Cancelable): Promise<number>;
+  /**
+   * Replaces a value atomically, and returns the new one. It is a {@link Keys.transact} on one key, except that this
+   * client's updates of a key run in order and can share a commit. A watch then sees only the last of their values.
+   */
   update(key: string, change: (value: T | undefined) => T | Promise<T>, options?: Cancelable): Promise<T>;
   /**
    * Runs `work` on a snapshot, and commits its writes atomically. If a key that it has read has changed, `work` runs
@@ -82,6 +114,11 @@ export interface Keys<T> {
    * @throws StoreError `ETCD_CONFLICT` if the conflicts last for the client's `timeoutMs`
    */
   transact<R>(work: (transaction: Transaction<T>) => R | Promise<R>, options?: Cancelable): Promise<R>;
+  /**
+   * Puts a key that lasts as long as this process, and puts it again after an outage or a deletion. Aborting the signal
+   * closes the registration.
+   */
+  register(key: string, value: T, options?: SessionOptions): Promise<Registration>;
   /** Resolves when the watch is established, so that it will deliver every later change under `prefix`. */
   watch(prefix?: string, options?: KeyWatchOptions): Promise<KeyWatch<T>>;
   /** Resolves when the view has loaded the keys under `prefix`. Aborting the signal closes the view. */
@@ -100,8 +137,12 @@ export interface Keys<T> {
 /** One attempt of {@link Keys.transact}. It reads its own writes, which are sent when the attempt returns. */
 export interface Transaction<T> {
   get(key: string): Promise<T | undefined>;
-  /** Without `session`, a key that the transaction has read stays in the session that it had. */
-  put(key: string, value: T, options?: { readonly session?: Session }): void;
+  /** Each key counts as a read, and so does the range: a key that is added to it is also a conflict. */
+  list(options?: TransactionListOptions): Promise<{ readonly key: string; readonly value: T }[]>;
+  /** Reads as {@link Transaction.list} does, without parsing the values. */
+  count(options?: TransactionListOptions): Promise<number>;
+  /** Without `options`, a key that the transaction has read keeps its session or its time of expiry. */
+  put(key: string, value: T, options?: Lifetime): void;
   delete(key: string): void;
   /** Returns the same transaction for other keys of the client. If those are fenced, the whole transaction is. */
   in<V>(keys: Keys<V>): Transaction<V>;
@@ -130,6 +171,14 @@ export interface View<T> extends AsyncIterable<ReadonlyMap<string, T>> {
   /** The keys that are missing from `current` because their values could not be parsed. */
   readonly invalid: ReadonlyMap<string, StoreError>;
   readonly revision: number;
+  /** True while the view is cut off from the store. The iteration also yields when this changes. */
+  readonly isStale: boolean;
+  close(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+export interface Registration {
+  /** Deletes the key. It is idempotent and never rejects. */
   close(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
@@ -137,7 +186,7 @@ export interface View<T> extends AsyncIterable<ReadonlyMap<string, T>> {
 export interface SessionOptions {
   /** The whole seconds for which the store keeps the session or lock of a client that has vanished. Default: 15. */
   readonly ttlSeconds?: number;
-  /** Cancels the wait. It has no effect once the session or lock is granted. */
+  /** Cancels the wait. Unless a method says otherwise, it has no effect once the session or lock is granted. */
   readonly signal?: AbortSignal;
 }
 
@@ -194,6 +243,7 @@ export interface StoreClient extends Keys<string> {
   /**
    * Campaigns, runs `work` and resigns. If the leadership is lost, or `work` fails because of an outage or an unknown
    * outcome, it waits for `work` to end, resigns and starts over. Any other error of `work` is rethrown.
+   * @throws StoreError `ETCD_CANCELLED` if the signal is aborted. That ends the term, and `lead` waits for `work`.
    */
   lead<R>(
     name: string,
@@ -205,6 +255,29 @@ export interface StoreClient extends Keys<string> {
   leader(name: string, options?: Cancelable): Promise<Leader | undefined>;
   /** Yields {@link StoreClient.leader} at once and when it changes, until the signal is aborted or the client closed. */
   observe(name: string, options?: Cancelable): AsyncIterable<Leader | undefined>;
+  /** At most `permits` callers hold a permit at once. Its keys are under `name/`. */
+  semaphore(name: string, permits: number): Semaphore;
+  /**
+   * Returns the work queue whose keys are under `name/`.
+   * @param parse validates each value before its job runs. An error fails that attempt.
+   */
+  queue<T = unknown>(name: string, parse?: (value: unknown) => T): WorkQueue<T>;
+  /**
+   * Joins the members that share the shards of `name`, and runs `work` for each shard that this one gets, as
+   * {@link StoreClient.lead} does. Resolves when the signal is aborted or the client is closed, and all work has ended.
+   */
+  shards(name: string, options: ShardOptions, work: (shard: Shard) => unknown): Promise<void>;
+  readonly state: ConnectionState;
+  /** Returns a function that removes the listener. */
+  onStateChange(listener: (state: ConnectionState) => void): () => void;
+  /** etcd's own calls, with this client's failover and login. */
+  readonly etcd: {
+    readonly kv: Kv;
+    readonly lease: Lease;
+    readonly cluster: Cluster;
+    readonly maintenance: Maintenance;
+    watch(options: WatchOptions): Watch;
+  };
   /** Releases all sessions and locks, ends all watches and views, and disconnects. Idempotent. */
   close(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;

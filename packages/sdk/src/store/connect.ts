@@ -2,12 +2,16 @@
 import { setMaxListeners } from 'node:events';
 import { systemClock } from '@flotilla/base';
 import { createEtcdClient } from '@flotilla/store-client';
-import type { ConnectOptions, SessionOptions, StoreClient } from './api.ts';
+import type { ConnectOptions, Leadership, SessionOptions, StoreClient } from './api.ts';
 import type { Connection } from './connection.ts';
+import { Connectivity } from './connectivity.ts';
 import { lead, observeLeader, readLeader } from './election.ts';
 import { checkOptions, storeError } from './errors.ts';
 import { createRootKeys } from './keys.ts';
-import { acquire, tryAcquire } from './lock.ts';
+import { acquire, createLock, tryAcquire, whileHeld } from './lock.ts';
+import { createQueue } from './recipes/queue.ts';
+import { createSemaphore } from './recipes/semaphore.ts';
+import { runShards } from './recipes/shards.ts';
 import { openSession } from './session.ts';
 import { resolveSettings } from './settings.ts';
 
@@ -17,7 +21,10 @@ import { resolveSettings } from './settings.ts';
  */
 export async function connect(options: ConnectOptions = {}): Promise<StoreClient> {
   const settings = resolveSettings(options, process.env);
-  const etcd = createEtcdClient({ ...settings, engine: 'grpc-js', probesEndpoints: true });
+  const { timeoutMs, logger } = settings;
+  const connectivity = new Connectivity(logger);
+  const onProbed = (isServing: boolean): void => connectivity.set(isServing ? 'connected' : 'disconnected');
+  const etcd = createEtcdClient({ ...settings, engine: 'grpc-js', onProbed });
   try {
     await etcd.cluster.memberList();
   } catch (error) {
@@ -26,35 +33,47 @@ export async function connect(options: ConnectOptions = {}): Promise<StoreClient
   }
   const closing = new AbortController();
   setMaxListeners(0, closing.signal);
-  const { timeoutMs } = settings;
-  const connection: Connection = { etcd, clock: systemClock, timeoutMs, closed: closing.signal, sessions: new Set() };
+  connectivity.set('connected');
+  const shared = { etcd, clock: systemClock, logger, connectivity, timeoutMs };
+  const connection: Connection = { ...shared, closed: closing.signal, sessions: new Set() };
 
   const close = async (): Promise<void> => {
     closing.abort(storeError('ETCD_CLOSED', 'the client is closed'));
+    connectivity.set('closed');
     await Promise.all([...connection.sessions].map((session) => session.release()));
     etcd.close();
   };
+  const campaign = async (name: string, value: string, options?: SessionOptions): Promise<Leadership> =>
+    createLock(connection, await acquire(connection, { ...sessionOptions(options), name, value }));
 
   return {
     ...createRootKeys(connection),
     session: async (options) => (await openSession(connection, sessionOptions(options))).session,
-    lock: async (name, options) => await acquire(connection, { ...sessionOptions(options), name, value: '' }),
-    tryLock: async (name, options) => await tryAcquire(connection, { ...sessionOptions(options), name, value: '' }),
-    async withLock(name, work, options) {
-      const lock = await acquire(connection, { ...sessionOptions(options), name, value: '' });
-      try {
-        const result = await work(lock);
-        lock.signal.throwIfAborted();
-        return result;
-      } finally {
-        await lock.release();
-      }
+    lock: (name, options) => campaign(name, '', options),
+    async tryLock(name, options) {
+      const held = await tryAcquire(connection, { ...sessionOptions(options), name, value: '' });
+      return held && createLock(connection, held);
     },
-    campaign: async (name, value, options) => await acquire(connection, { ...sessionOptions(options), name, value }),
+    withLock: async (name, work, options) => await whileHeld(await campaign(name, '', options), work),
+    campaign,
     lead: async (name, value, work, options) =>
-      await lead(connection, { ...sessionOptions(options), name, value }, work),
+      await lead(connection, { ...sessionOptions(options), name, value }, (term) => work(createLock(connection, term))),
     leader: (name, options) => readLeader(connection, name, options),
     observe: (name, options) => observeLeader(connection, name, options),
+    semaphore: (name, permits) => createSemaphore(connection, name, permits),
+    queue: (name, parse) => createQueue(connection, name, parse),
+    shards: (name, options, work) => runShards(connection, { name, options }, work),
+    get state() {
+      return connectivity.state;
+    },
+    onStateChange: (listener) => connectivity.onChange(listener),
+    etcd: {
+      kv: etcd.kv,
+      lease: etcd.lease,
+      cluster: etcd.cluster,
+      maintenance: etcd.maintenance,
+      watch: (options) => etcd.watch(options),
+    },
     close,
     [Symbol.asyncDispose]: close,
   };

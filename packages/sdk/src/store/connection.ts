@@ -1,12 +1,15 @@
 /** The state that all objects of one client share. */
-import type { Clock } from '@flotilla/base';
+import { type Clock, type Logger, sleep } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/store-client';
 import type { Session } from './api.ts';
-import { storeError } from './errors.ts';
+import type { Connectivity } from './connectivity.ts';
+import { isOutage, isStoreError, storeError } from './errors.ts';
 
 export interface Connection {
   readonly etcd: EtcdClient;
   readonly clock: Clock;
+  readonly logger: Logger;
+  readonly connectivity: Connectivity;
   readonly timeoutMs: number;
   /** Aborted with `ETCD_CLOSED` when the client begins to close. */
   readonly closed: AbortSignal;
@@ -28,4 +31,35 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
   if (signal?.aborted === true) listener();
   signal?.addEventListener('abort', listener, { once: true });
   return () => signal?.removeEventListener('abort', listener);
+}
+
+/**
+ * Repeats `attempt` while it fails with an outage or an unknown outcome, so it must be safe to apply twice.
+ * @throws the reason of `signal` once that is aborted
+ */
+export async function throughOutages<R>(
+  { clock, closed }: Connection,
+  signal: AbortSignal,
+  attempt: () => Promise<R>,
+): Promise<R> {
+  for (;;) {
+    for (const stop of [closed, signal]) stop.throwIfAborted();
+    try {
+      return await attempt();
+    } catch (error) {
+      signal.throwIfAborted();
+      if (!isOutage(error) && !isStoreError(error, 'ETCD_UNKNOWN_OUTCOME')) throw error;
+    }
+    await sleep(clock, retryPauseMs, closed, signal);
+  }
+}
+
+/** Returns a function that gives each client its own result of `create`. */
+export function perConnection<T>(create: () => T): (connection: Connection) => T {
+  const states = new WeakMap<Connection, T>();
+  return (connection) => {
+    const state = states.get(connection) ?? create();
+    states.set(connection, state);
+    return state;
+  };
 }

@@ -1,27 +1,46 @@
 /** Runs a leader's work term after term, and tells other clients who leads. */
-import { decodeUtf8, isRecord, sleep } from '@flotilla/base';
-import type { Cancelable, Leader, Leadership } from './api.ts';
-import { type Connection, retryPauseMs } from './connection.ts';
-import { checkOptions, isOutage, isStoreError } from './errors.ts';
+import { decodeUtf8, sleep } from '@flotilla/base';
+import type { Cancelable, Leader } from './api.ts';
+import { type Connection, onAbort, retryPauseMs } from './connection.ts';
+import { checkOptions, isInterruption, isOutage, isStoreError } from './errors.ts';
+import type { LeasedFence } from './fence.ts';
 import { follow } from './follow.ts';
 import { LockQueue } from './lock-queue.ts';
 import { type Candidacy, acquire } from './lock.ts';
 import { readSnapshot } from './pages.ts';
 
-export async function lead<R>(
+/** Like {@link runTerms}, and aborting the candidacy's signal also ends the term. */
+export function lead<R>(
   connection: Connection,
   candidacy: Candidacy,
-  work: (leadership: Leadership) => R | Promise<R>,
+  work: (term: LeasedFence) => R | Promise<R>,
+): Promise<R> {
+  return runTerms(connection, candidacy, async (term) => {
+    const stopListening = onAbort(candidacy.signal, () => term.end('its signal was aborted'));
+    try {
+      return await work(term);
+    } finally {
+      stopListening();
+    }
+  });
+}
+
+/** Campaigns and runs `work`, until that returns within a term. */
+export async function runTerms<R>(
+  connection: Connection,
+  candidacy: Candidacy,
+  work: (term: LeasedFence) => Promise<R>,
 ): Promise<R> {
   for (;;) {
-    const leadership = await acquire(connection, candidacy);
+    const term = await acquire(connection, candidacy);
+    const { session } = term;
     try {
-      const result = await work(leadership);
-      if (!leadership.signal.aborted) return result;
+      const result = await work(term);
+      if (!session.signal.aborted) return result;
     } catch (error) {
-      if (!endsOnlyTheTerm(error, leadership.signal)) throw error;
+      if (!endsOnlyTheTerm(error, session.signal)) throw error;
     } finally {
-      await leadership.release();
+      await session.release();
     }
     await sleep(connection.clock, retryPauseMs, connection.closed, candidacy.signal);
   }
@@ -29,8 +48,7 @@ export async function lead<R>(
 
 /** A new term settles an unknown outcome: the old term's fenced write is either visible by then, or never applied. */
 function endsOnlyTheTerm(error: unknown, lost: AbortSignal): boolean {
-  if (isOutage(error) || isStoreError(error, 'ETCD_UNKNOWN_OUTCOME')) return true;
-  return lost.aborted && (isStoreError(error) || (isRecord(error) && error['name'] === 'AbortError'));
+  return isOutage(error) || isStoreError(error, 'ETCD_UNKNOWN_OUTCOME') || (lost.aborted && isInterruption(error));
 }
 
 export async function readLeader(

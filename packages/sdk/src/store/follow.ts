@@ -1,12 +1,13 @@
 /**
- * Follows the state of a prefix, for views, locks and observers. The watch is established before the keys are loaded, so
+ * Follows the state of keys, for views, locks and the recipes. The watch is established before the keys are loaded, so
  * it never needs history. After every interruption the keys are loaded again. That one rule covers failovers,
  * compactions, and a store whose revision went back because it was restored.
  */
 import { sleep } from '@flotilla/base';
-import { type WatchEvent, prefixRange } from '@flotilla/store-client';
+import { type KeyRange, type KeyValue, type WatchEvent, prefixRange } from '@flotilla/store-client';
 import { type Connection, retryPauseMs } from './connection.ts';
 import { isOutage, isStoreError } from './errors.ts';
+import type { CreatedKey } from './fence.ts';
 import { type Snapshot, readSnapshot } from './pages.ts';
 
 export interface Update {
@@ -17,25 +18,65 @@ export interface Update {
 }
 
 interface FollowOptions {
-  readonly prefix: string;
   readonly signal?: AbortSignal;
   /** Omits the puts that follow a snapshot. */
   readonly noPut?: boolean;
-  /** Replaces the plain read of the prefix. */
-  readonly load?: () => Promise<Snapshot>;
+  readonly noDelete?: boolean;
+  /** Called when updates stop, until the next snapshot. */
+  readonly onInterrupted?: () => void;
+}
+
+/** Yields the updates of a prefix, as {@link followRange} does. */
+export function follow(
+  connection: Connection,
+  { prefix, ...options }: FollowOptions & { readonly prefix: string },
+): AsyncGenerator<Update, void> {
+  const load = (): Promise<Snapshot> => readSnapshot(connection.etcd.kv, { ...options, prefix });
+  return followRange(connection, { ...options, ...prefixRange(prefix) }, load);
+}
+
+/** Like {@link follow}, without loading the keys. A snapshot is empty, and means that any key may have changed. */
+export function followChanges(
+  connection: Connection,
+  { prefix, ...options }: FollowOptions & { readonly prefix: string },
+): AsyncGenerator<Update, void> {
+  const load = (): Promise<Snapshot> => Promise.resolve({ revision: 0, kvs: [] });
+  return followRange(connection, { ...options, ...prefixRange(prefix) }, load);
+}
+
+/** Yields the state of one key, at once and whenever it may have changed. */
+export async function* followKey(
+  connection: Connection,
+  options: FollowOptions & { readonly key: string },
+): AsyncGenerator<KeyValue | undefined, void> {
+  const load = async (): Promise<Snapshot> => {
+    const { header, kvs } = await connection.etcd.kv.range({ key: options.key }, options);
+    return { revision: header.revision, kvs };
+  };
+  for await (const { events } of followRange(connection, options, load)) {
+    const last = events.at(-1);
+    yield last?.type === 'put' ? last.kv : undefined;
+  }
+}
+
+/** Resolves when the key has been deleted, the signal is aborted or the client is closed. */
+export async function untilDeleted(connection: Connection, created: CreatedKey, signal: AbortSignal): Promise<void> {
+  for await (const kv of followKey(connection, { key: created.key, signal, noPut: true })) {
+    if (kv?.createRevision !== created.createRevision) return;
+  }
 }
 
 /** Yields a snapshot first. Ends when the signal is aborted or the client is closed, and throws only lasting errors. */
-export async function* follow(
+async function* followRange(
   { etcd, clock, closed }: Connection,
-  options: FollowOptions,
+  options: FollowOptions & KeyRange,
+  load: () => Promise<Snapshot>,
 ): AsyncGenerator<Update, void> {
-  const { prefix, load = () => readSnapshot(etcd.kv, options), ...watchOptions } = options;
   const isStopped = (): boolean => closed.aborted || options.signal?.aborted === true;
   let revision = 0;
   while (!isStopped()) {
     try {
-      for await (const batch of etcd.watch({ ...prefixRange(prefix), ...watchOptions, startsOver: true })) {
+      for await (const batch of etcd.watch({ ...options, startsOver: true })) {
         if (batch.type === 'created') {
           const snapshot = await load();
           revision = snapshot.revision;

@@ -2,12 +2,14 @@
 import { assert } from '@flotilla/base';
 import { type KeyRange, prefixRange } from '@flotilla/store-client';
 import type { Cancelable, Keys } from './api.ts';
+import type { Attempt } from './attempt.ts';
 import type { Connection } from './connection.ts';
 import { checkArgument, checkOptions } from './errors.ts';
 import { type Fence, commit } from './fence.ts';
 import {
   type Codec,
   type Keyspace,
+  absoluteBounds,
   absoluteKey,
   bytesCodec,
   decodeValue,
@@ -16,9 +18,10 @@ import {
   textCodec,
   toEntry,
 } from './keyspace.ts';
-import { readPages } from './pages.ts';
-import { leaseOf } from './session.ts';
-import { transact } from './transaction.ts';
+import { countKeys, readPages } from './pages.ts';
+import { register } from './registration.ts';
+import { attemptUntilCommitted, transact } from './transaction.ts';
+import { update } from './updates.ts';
 import { openView } from './view.ts';
 import { openWatch } from './watch.ts';
 
@@ -46,15 +49,15 @@ function createKeys<T>(space: Keyspace<T>): Keys<T> & { readonly [keyspaceProper
       const { kvs } = await kv.range({ key: absoluteKey(space, key) }, options);
       return kvs[0] && decodeValue(space, kvs[0]);
     },
-    async put(key, value, options) {
-      checkOptions(options, ['session', 'signal']);
-      const lease = options?.session ? leaseOf(options.session) : 0n;
-      const put = { type: 'put', key: absoluteKey(space, key), value: space.codec.encode(value), lease } as const;
-      const isPlain = fences.length === 0 && lease === 0n;
-      const { header } = await (isPlain
-        ? kv.put(put, options)
-        : commit(connection, { fences, writes: [put] }, options));
-      return header.revision;
+    async put(key, value, options = {}) {
+      checkOptions(options, ['session', 'ttlSeconds', 'signal']);
+      const { signal, ...lifetime } = options;
+      if (fences.length === 0 && !lifetime.session && lifetime.ttlSeconds === undefined) {
+        const put = { key: absoluteKey(space, key), value: space.codec.encode(value) };
+        return (await kv.put(put, options)).header.revision;
+      }
+      const write = (attempt: Attempt): void => attempt.in(space).put(key, value, lifetime);
+      return (await attemptUntilCommitted(connection, signal && { signal }, write)).revision;
     },
     delete: async (key, options) => (await deleteRange({ key: absoluteKey(space, key) }, options)) > 0,
     async deletePrefix(prefix, options) {
@@ -63,23 +66,23 @@ function createKeys<T>(space: Keyspace<T>): Keys<T> & { readonly [keyspaceProper
       return await deleteRange(prefixRange(absolute), options);
     },
     async *list(options = {}) {
-      checkOptions(options, ['prefix', 'from', 'before', 'pageSize', 'signal']);
-      const { prefix = '', from = '', before } = options;
-      const bounds = {
-        prefix: absoluteKey(space, prefix),
-        from: absoluteKey(space, from),
-        ...(before !== undefined && { before: absoluteKey(space, before) }),
-      };
-      for await (const { kvs } of readPages(kv, { ...options, ...bounds })) {
-        for (const one of kvs) yield toEntry(space, one);
+      checkOptions(options, ['prefix', 'from', 'before', 'pageSize', 'onInvalid', 'signal']);
+      for await (const { kvs } of readPages(kv, { ...options, ...absoluteBounds(space, options) })) {
+        for (const one of kvs) {
+          const entry = toEntry(space, one, options);
+          if (entry) yield entry;
+        }
       }
     },
-    update: (key, change, options) =>
-      transact(space, options, async (transaction) => {
-        const value = await change(await transaction.get(key));
-        transaction.put(key, value);
-        return value;
-      }),
+    async count(options = {}) {
+      checkOptions(options, ['prefix', 'from', 'before', 'signal']);
+      return await countKeys(kv, { ...options, ...absoluteBounds(space, options) });
+    },
+    async update(key, change, options) {
+      checkOptions(options, ['signal']);
+      return await update(space, { ...options, key }, change);
+    },
+    register: (key, value, options = {}) => register(space, { key, value }, options),
     transact: (work, options) => transact(space, options, work),
     watch: (prefix = '', options = {}) => openWatch(space, prefix, options),
     view: (prefix = '', options = {}) => openView(space, prefix, options),

@@ -2,9 +2,9 @@
 import { isUint8Array } from 'node:util/types';
 import { decodeUtf8, errorMessageOf } from '@flotilla/base';
 import type { BytesLike, KeyValue } from '@flotilla/store-client';
-import type { Entry } from './api.ts';
+import type { Entry, KeyBounds, Skipping } from './api.ts';
 import type { Connection } from './connection.ts';
-import { checkArgument, storeError } from './errors.ts';
+import { checkArgument, isStoreError, storeError } from './errors.ts';
 import type { Fence } from './fence.ts';
 
 export interface Codec<T> {
@@ -56,7 +56,15 @@ export function absoluteKey({ prefix }: Keyspace<unknown>, key: string): string 
   return prefix + key;
 }
 
-export function relativeKey({ prefix }: Keyspace<unknown>, kv: KeyValue): string {
+export function absoluteBounds(space: Keyspace<unknown>, { prefix = '', from = '', before }: KeyBounds): KeyBounds {
+  return {
+    prefix: absoluteKey(space, prefix),
+    from: absoluteKey(space, from),
+    ...(before !== undefined && { before: absoluteKey(space, before) }),
+  };
+}
+
+export function relativeKey({ prefix }: Keyspace<unknown>, kv: { readonly key: BytesLike }): string {
   return decodeUtf8(kv.key).slice(prefix.length);
 }
 
@@ -73,6 +81,14 @@ export function decodeValue<T>({ codec }: Keyspace<T>, { key, value }: { key: By
   }
 }
 
-export function toEntry<T>(space: Keyspace<T>, kv: KeyValue): Entry<T> {
-  return { key: relativeKey(space, kv), value: decodeValue(space, kv), revision: kv.modRevision };
+/** Returns undefined for a value that is invalid, after passing its error to `onInvalid`. Without that, it throws. */
+export function toEntry<T>(space: Keyspace<T>, kv: KeyValue, { onInvalid }: Skipping): Entry<T> | undefined {
+  const key = relativeKey(space, kv);
+  try {
+    return { key, value: decodeValue(space, kv), revision: kv.modRevision };
+  } catch (error) {
+    if (!onInvalid || !isStoreError(error)) throw error;
+    onInvalid(error, key);
+    return undefined;
+  }
 }

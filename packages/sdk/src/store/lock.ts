@@ -1,33 +1,42 @@
 /**
  * Acquires locks and wins elections. Each attempt has a lease of its own, and every way out revokes that lease or lets it
  * expire. So no failure can leave a key in the queue, not even a write that arrives late, and two callers in one process
- * exclude each other like any others. One watch tells a contender both when it is first and when its key is gone.
+ * exclude each other like any others.
  */
-import { assert, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
-import { prefixRange } from '@flotilla/store-client';
-import type { Leadership, SessionOptions } from './api.ts';
+import { errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
+import type { Leadership, Lock, SessionOptions } from './api.ts';
 import { type Connection, onAbort, retryPauseMs, throwIfStopped } from './connection.ts';
-import { checkOptions, isOutage, isStoreError } from './errors.ts';
-import type { Fence } from './fence.ts';
-import { follow } from './follow.ts';
+import { type Place, joinQueue, waitForTurn } from './contender.ts';
+import { checkOptions, isOutage, isStoreError, prefixOfName } from './errors.ts';
+import type { LeasedFence } from './fence.ts';
+import { untilDeleted } from './follow.ts';
 import { createRootKeys } from './keys.ts';
 import { textCodec } from './keyspace.ts';
-import { LockQueue } from './lock-queue.ts';
-import type { Snapshot } from './pages.ts';
-import { leaseOf, openSession } from './session.ts';
+import { openSession } from './session.ts';
 
 export interface Candidacy extends SessionOptions {
   readonly name: string;
   readonly value: string;
 }
 
-/** Waits for the lock. A contender that loses its lease while it waits joins the end of the queue again. */
-export async function acquire(connection: Connection, candidacy: Candidacy): Promise<Leadership> {
+/** A holder starts to watch its own key after this time, so that a short hold costs no watch. Its writes check the key. */
+const unwatchedMs = 25;
+
+/**
+ * Waits for the lock. A contender that loses its lease while it waits joins the end of the queue again.
+ * @param exchange trades the lock for another key of the same session, which is then held instead
+ */
+export async function acquire(
+  connection: Connection,
+  candidacy: Candidacy,
+  exchange: (lock: LeasedFence) => LeasedFence | Promise<LeasedFence> = (lock) => lock,
+): Promise<LeasedFence> {
   for (;;) {
     try {
-      const lock = await contend(connection, candidacy, { waits: true });
-      assert(lock !== undefined, 'a contender that waits gets the lock or fails');
-      return lock;
+      return await contend(connection, candidacy, async (place) => {
+        await waitForTurn(connection, place);
+        return await exchange(place.own);
+      });
     } catch (error) {
       if (!isOutage(error) && !isStoreError(error, 'ETCD_LOCK_LOST')) throw error;
     }
@@ -35,72 +44,50 @@ export async function acquire(connection: Connection, candidacy: Candidacy): Pro
   }
 }
 
-export function tryAcquire(connection: Connection, candidacy: Candidacy): Promise<Leadership | undefined> {
-  return contend(connection, candidacy, { waits: false });
+export function tryAcquire(connection: Connection, candidacy: Candidacy): Promise<LeasedFence | undefined> {
+  return contend(connection, candidacy, ({ own, ahead }) => Promise.resolve(ahead ? undefined : own));
 }
 
-async function contend(
+async function contend<Held extends LeasedFence | undefined>(
   connection: Connection,
   candidacy: Candidacy,
-  { waits }: { readonly waits: boolean },
-): Promise<Leadership | undefined> {
+  proceed: (place: Place) => Promise<Held>,
+): Promise<Held> {
   throwIfStopped(connection, candidacy.signal);
-  const queue = new LockQueue(candidacy.name);
-  const value = textCodec.encode(candidacy.value);
-  const { session, end } = await openSession(connection, candidacy, candidacy.name);
-  const { signal } = session;
-  const key = queue.prefix + session.leaseId;
-  let createRevision: number | undefined;
-
-  /** Reads the queue, and joins it the first time. */
-  async function load(): Promise<Snapshot> {
-    const join = createRevision === undefined ? [{ type: 'put', key, value, lease: leaseOf(session) } as const] : [];
-    const read = { type: 'range', ...prefixRange(queue.prefix) } as const;
-    const isNew = { key, target: 'createRevision', result: 'equal', operand: 0 } as const;
-    const request = { compare: [isNew], success: [...join, read], failure: [read] };
-    const { header, responses } = await connection.etcd.kv.txn(request, { signal, isRepeatable: true });
-    const found = responses.at(-1);
-    assert(found?.type === 'range', 'both branches end with the read');
-    return { revision: header.revision, kvs: found.kvs };
-  }
-
-  /** Follows the queue until the session ends, and then throws the reason. Only the first `decide` counts. */
-  async function track(decide: (fence: Fence | undefined) => void): Promise<void> {
-    try {
-      for await (const update of follow(connection, { prefix: queue.prefix, signal, noPut: true, load })) {
-        queue.apply(update);
-        const own = queue.get(key);
-        createRevision ??= own?.createRevision;
-        if (!own || own.createRevision !== createRevision) break;
-        if (queue.first() === own) decide({ session, end, key, createRevision });
-        else if (!waits) decide(undefined);
-      }
-      end('its key is gone');
-    } catch (error) {
-      end(errorMessageOf(error), error);
-      if (errorCodeOf(error) !== 'ETCD_LEASE_NOT_FOUND') throw error;
-    }
-    signal.throwIfAborted();
-  }
-
+  const entry = { prefix: prefixOfName(candidacy.name), value: textCodec.encode(candidacy.value) };
+  const open = await openSession(connection, candidacy, candidacy.name);
+  const { session } = open;
   const stopListening = onAbort(candidacy.signal, () => void session.release());
   try {
-    const fence = await new Promise<Fence | undefined>((resolve, reject) => void track(resolve).catch(reject));
+    const held = await proceed(await joinQueue(connection, open, entry));
     session.signal.throwIfAborted();
-    if (fence) return createLock(connection, fence);
-    await session.release();
-    return undefined;
+    if (held) watchOwnKey(connection, held);
+    else await session.release();
+    return held;
   } catch (error) {
+    if (errorCodeOf(error) === 'ETCD_LEASE_NOT_FOUND') open.end(errorMessageOf(error), error);
+    const failure: unknown = session.signal.reason ?? error;
     // A canceled caller does not wait for the revocation, which takes long during an outage.
     void session.release();
     throwIfStopped(connection, candidacy.signal);
-    throw error;
+    throw failure;
   } finally {
     stopListening();
   }
 }
 
-function createLock(connection: Connection, fence: Fence): Leadership {
+function watchOwnKey(connection: Connection, held: LeasedFence): void {
+  const { signal } = held.session;
+  const timer = connection.clock.after(unwatchedMs, () => {
+    untilDeleted(connection, held, signal).then(
+      () => held.end('its key is gone'),
+      (error: unknown) => held.end(errorMessageOf(error), error),
+    );
+  });
+  onAbort(signal, () => timer.cancel());
+}
+
+export function createLock(connection: Connection, fence: LeasedFence): Leadership {
   const { session } = fence;
   const keys = createRootKeys(connection, [fence]);
   const release = (): Promise<void> => session.release();
@@ -118,4 +105,15 @@ function createLock(connection: Connection, fence: Fence): Leadership {
     release,
     [Symbol.asyncDispose]: release,
   };
+}
+
+/** Runs `work` and releases the lock. @throws StoreError `ETCD_LOCK_LOST` if the lock ended first */
+export async function whileHeld<R>(lock: Lock, work: (lock: Lock) => R | Promise<R>): Promise<R> {
+  try {
+    const result = await work(lock);
+    lock.signal.throwIfAborted();
+    return result;
+  } finally {
+    await lock.release();
+  }
 }

@@ -1,30 +1,77 @@
 /** Validates the options of `connect`, and completes them from the variables of `flotilla endpoints`. */
 import { readFileSync } from 'node:fs';
-import { decodeUtf8, errorMessageOf } from '@flotilla/base';
-import type { ConnectOptions } from './api.ts';
+import { createSecureContext } from 'node:tls';
+import { type Logger, decodeUtf8, errorMessageOf, isRecord, silentLogger } from '@flotilla/base';
+import type { ConnectOptions, StoreTls } from './api.ts';
 import { checkArgument, checkOptions, checkPositiveInteger, storeError } from './errors.ts';
 
-type Settings = ConnectOptions & Required<Pick<ConnectOptions, 'endpoints' | 'timeoutMs'>>;
+interface Settings extends Pick<ConnectOptions, 'login'> {
+  readonly endpoints: readonly string[];
+  readonly timeoutMs: number;
+  readonly logger: Logger;
+  readonly tls?: () => StoreTls;
+}
 
 export function resolveSettings(options: ConnectOptions, env: NodeJS.ProcessEnv): Settings {
-  checkOptions(options, ['endpoints', 'tls', 'login', 'timeoutMs']);
+  checkOptions(options, ['endpoints', 'tls', 'login', 'timeoutMs', 'logger']);
   const { endpoints: givenEndpoints, tls: givenTls, login, timeoutMs = 10_000 } = options;
-  checkOptions(givenTls, ['ca', 'cert', 'key', 'serverName'], 'tls');
   checkOptions(login, ['user', 'password'], 'login');
   checkPositiveInteger(timeoutMs, 'timeoutMs');
   checkArgument(givenEndpoints === undefined || Array.isArray(options.endpoints), 'endpoints must be an array');
   const endpoints = givenEndpoints ?? readEndpoints(env);
-  // The environment's certificates are shown only to the environment's store.
-  const tls = givenTls ?? (givenEndpoints ? undefined : readTls(env));
-  if (tls) checkTls(tls, endpoints);
-  return { endpoints, timeoutMs, ...(tls && { tls }), ...(login && { login }) };
+  const logger = options.logger ? adaptLogger(options.logger) : silentLogger;
+  const read = (): StoreTls | undefined => {
+    if (givenTls) return checkTls(typeof givenTls === 'function' ? givenTls() : givenTls);
+    // The environment's certificates are shown only to the environment's store.
+    const found = givenEndpoints ? undefined : readTls(env);
+    return found && checkTls(found);
+  };
+  const first = read();
+  const isPlain = endpoints.some((one) => one.startsWith('http://'));
+  checkArgument(!first || !isPlain, 'an http:// endpoint cannot be used with TLS');
+  const tls = first && renewing(first, read, logger);
+  return { endpoints, timeoutMs, logger, ...(tls && { tls }), ...(login && { login }) };
 }
 
-function checkTls({ ca, cert, key }: NonNullable<ConnectOptions['tls']>, endpoints: readonly string[]): void {
-  for (const [name, pem] of Object.entries(cert === undefined && key === undefined ? { ca } : { ca, cert, key })) {
+/** Keeps the last usable certificates, because a renewal may be caught between writing the key and the certificate. */
+function renewing(first: StoreTls, read: () => StoreTls | undefined, logger: Logger): () => StoreTls {
+  let usable = first;
+  return () => {
+    try {
+      usable = read() ?? usable;
+    } catch (error) {
+      logger.warn('failed to read the certificates again', { error: errorMessageOf(error) });
+    }
+    return usable;
+  };
+}
+
+function checkTls(tls: StoreTls): StoreTls {
+  checkArgument(isRecord(tls) && !('then' in tls), 'tls must be { ca, cert, key }, or return that without a promise');
+  checkOptions(tls, ['ca', 'cert', 'key', 'serverName'], 'tls');
+  const { ca, cert, key } = tls;
+  const hasIdentity = cert !== undefined || key !== undefined;
+  for (const [name, pem] of Object.entries(hasIdentity ? { ca, cert, key } : { ca })) {
     checkArgument(decodeUtf8(pem).includes('-----BEGIN'), `tls.${name} must be the content of a PEM file`);
   }
-  checkArgument(!endpoints.some((one) => one.startsWith('http://')), 'an http:// endpoint cannot be used with TLS');
+  try {
+    if (hasIdentity) createSecureContext({ cert: decodeUtf8(cert), key: decodeUtf8(key) });
+  } catch (cause) {
+    throw storeError('ETCD_INVALID_ARGUMENT', `tls.cert and tls.key are no pair: ${errorMessageOf(cause)}`, cause);
+  }
+  return tls;
+}
+
+function adaptLogger(given: NonNullable<ConnectOptions['logger']>, context: object = {}): Logger {
+  checkArgument(typeof given.info === 'function' && typeof given.warn === 'function', 'logger needs info and warn');
+  const warn: Logger['warn'] = (message, fields) => given.warn(message, { ...context, ...fields });
+  return {
+    ...silentLogger,
+    info: (message, fields) => given.info(message, { ...context, ...fields }),
+    warn,
+    error: warn,
+    child: (fields) => adaptLogger(given, { ...context, ...fields }),
+  };
 }
 
 function readEndpoints(env: NodeJS.ProcessEnv): readonly string[] {
@@ -33,7 +80,7 @@ function readEndpoints(env: NodeJS.ProcessEnv): readonly string[] {
   throw storeError('ETCD_ENDPOINTS', 'pass { endpoints } to connect(), or first run: eval "$(flotilla endpoints)"');
 }
 
-function readTls(env: NodeJS.ProcessEnv): ConnectOptions['tls'] {
+function readTls(env: NodeJS.ProcessEnv): StoreTls | undefined {
   const [ca, cert, key] = ['FLOTILLA_STORE_CACERT', 'FLOTILLA_STORE_CERT', 'FLOTILLA_STORE_KEY'].map((variable) => {
     const path = env[variable];
     try {

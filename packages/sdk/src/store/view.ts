@@ -3,16 +3,18 @@ import type { Cancelable, StoreError, View } from './api.ts';
 import { onAbort, throwIfStopped } from './connection.ts';
 import { checkOptions, isStoreError, storeError } from './errors.ts';
 import { type Update, follow } from './follow.ts';
-import { type Keyspace, absoluteKey, decodeValue, relativeKey } from './keyspace.ts';
+import { type Keyspace, absoluteKey, relativeKey, toEntry } from './keyspace.ts';
 
 export async function openView<T>(space: Keyspace<T>, prefix: string, options: Cancelable): Promise<View<T>> {
   checkOptions(options, ['signal']);
   const { signal } = options;
   const stop = new AbortController();
-  const updates = follow(space.connection, { prefix: absoluteKey(space, prefix), signal: stop.signal });
+  const { connectivity } = space.connection;
+  const updates = follow(space.connection, { prefix: absoluteKey(space, prefix), signal: stop.signal, onInterrupted });
   const values = new Map<string, T>();
   const invalid = new Map<string, StoreError>();
   let revision = 0;
+  let isFollowing = false;
   let ending: { readonly error: unknown } | undefined;
   let wake = (): void => undefined;
   const expectUpdate = (): Promise<void> => new Promise((resolve) => (wake = resolve));
@@ -24,20 +26,32 @@ export async function openView<T>(space: Keyspace<T>, prefix: string, options: C
     for (const { type, kv } of update.events) {
       const key = relativeKey(space, kv);
       for (const map of [values, invalid]) map.delete(key);
-      try {
-        if (type === 'put') values.set(key, decodeValue(space, kv));
-      } catch (error) {
-        if (!isStoreError(error)) throw error;
-        invalid.set(key, error);
-      }
+      const entry = type === 'put' && toEntry(space, kv, { onInvalid: (error) => invalid.set(key, error) });
+      if (entry) values.set(key, entry.value);
     }
     revision = update.revision;
+    isFollowing = true;
+    announce();
+  }
+
+  function announce(): void {
     wake();
     updated = expectUpdate();
   }
 
+  /** Reports that the view has become stale, or fresh again. Its end is reported by `run`. */
+  function announceStaleness(): void {
+    if (isFollowing && !stop.signal.aborted && connectivity.state !== 'closed') announce();
+  }
+
+  function onInterrupted(): void {
+    announceStaleness();
+    isFollowing = false;
+  }
+
   async function run(): Promise<void> {
     const stopListening = onAbort(signal, () => stop.abort());
+    const stopReporting = connectivity.onChange(announceStaleness);
     try {
       for await (const update of updates) apply(update);
       ending = { error: storeError('ETCD_CLOSED', 'the view is closed') };
@@ -45,6 +59,7 @@ export async function openView<T>(space: Keyspace<T>, prefix: string, options: C
       ending = { error };
     }
     stopListening();
+    stopReporting();
     wake();
   }
 
@@ -66,6 +81,9 @@ export async function openView<T>(space: Keyspace<T>, prefix: string, options: C
       return current();
     },
     invalid,
+    get isStale() {
+      return !isFollowing || connectivity.state !== 'connected';
+    },
     get revision() {
       return revision;
     },

@@ -3,10 +3,10 @@ import { type WatchBatch, prefixRange } from '@flotilla/store-client';
 import type { Change, KeyWatch, KeyWatchOptions } from './api.ts';
 import { onAbort, throwIfStopped } from './connection.ts';
 import { checkArgument, checkOptions, checkPositiveInteger } from './errors.ts';
-import { type Keyspace, absoluteKey, decodeValue, relativeKey } from './keyspace.ts';
+import { type Keyspace, absoluteKey, relativeKey, toEntry } from './keyspace.ts';
 
 export async function openWatch<T>(space: Keyspace<T>, prefix: string, options: KeyWatchOptions): Promise<KeyWatch<T>> {
-  checkOptions(options, ['fromRevision', 'signal']);
+  checkOptions(options, ['fromRevision', 'onInvalid', 'signal']);
   const { fromRevision, signal } = options;
   if (fromRevision !== undefined) checkPositiveInteger(fromRevision, 'fromRevision');
   const range = prefixRange(absoluteKey(space, prefix));
@@ -38,11 +38,10 @@ export async function openWatch<T>(space: Keyspace<T>, prefix: string, options: 
       for await (const batch of { [Symbol.asyncIterator]: () => batches }) {
         for (const { type, kv } of batch.type === 'events' ? batch.events : []) {
           if (stop.signal.aborted) return;
-          const key = relativeKey(space, kv);
-          const revision = kv.modRevision;
-          yield type === 'put'
-            ? { type, key, value: decodeValue(space, kv), revision }
-            : { type, key, value: undefined, revision };
+          if (type === 'delete')
+            yield { type, key: relativeKey(space, kv), value: undefined, revision: kv.modRevision };
+          const entry = type === 'put' && toEntry(space, kv, options);
+          if (entry) yield { type: 'put', ...entry };
         }
       }
     } finally {
