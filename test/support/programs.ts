@@ -22,6 +22,7 @@ export const goPackages = {
   apimachinery: './apimachinery',
   'controller-runtime': './controller',
   envtest: './envtest',
+  recipes: './recipes',
   'apiextensions-apiserver': 'k8s.io/apiextensions-apiserver',
   etcd: 'go.etcd.io/etcd/server/v3',
   h2spec: 'github.com/summerwind/h2spec/cmd/h2spec',
