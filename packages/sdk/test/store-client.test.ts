@@ -6,7 +6,7 @@ import type { Connection } from '../dist/store/connection.js';
 import { Connectivity } from '../dist/store/connectivity.js';
 import { createRootKeys } from '../dist/store/keys.js';
 import { openSession } from '../dist/store/session.js';
-import { resolveSettings } from '../dist/store/settings.js';
+import { resolveSettings } from '../dist/store/client/settings.js';
 
 /** Opens a session with a TTL of 10 s, whose grant is sent at 0 s and confirmed at 2 s. */
 async function openSlowSession() {

@@ -128,7 +128,7 @@ export async function testKeys(t: Test, store: Members): Promise<void> {
       client.update('mixed', () => 'x'.repeat(1_600_000)),
     ]);
     t.strictSame(
-      outcomes.map((one) => (one.status === 'fulfilled' ? one.value : (one.reason.code ?? one.reason.message))),
+      outcomes.map((one) => (one.status === 'fulfilled' ? one.value : String(one.reason.code ?? one.reason.message))),
       ['a', 'refused', 'ETCD_CANCELLED', 'ab', 'ETCD_REQUEST_TOO_LARGE'],
     );
   });

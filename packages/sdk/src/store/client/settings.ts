@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { createSecureContext } from 'node:tls';
 import { type Logger, decodeUtf8, errorMessageOf, isRecord, silentLogger } from '@flotilla/base';
 import type { ConnectOptions, StoreTls } from './api.ts';
-import { checkArgument, checkOptions, checkPositiveInteger, storeError } from './errors.ts';
+import { checkArgument, checkOptions, checkPositiveInteger, storeError } from '../errors.ts';
 
 interface Settings extends Pick<ConnectOptions, 'login'> {
   readonly endpoints: readonly string[];

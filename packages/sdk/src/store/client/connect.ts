@@ -2,17 +2,18 @@
 import { setMaxListeners } from 'node:events';
 import { systemClock } from '@flotilla/base';
 import { createEtcdClient } from '@flotilla/store-client';
-import type { ConnectOptions, Leadership, SessionOptions, StoreClient } from './api.ts';
-import type { Connection } from './connection.ts';
-import { Connectivity } from './connectivity.ts';
-import { lead, observeLeader, readLeader } from './election.ts';
-import { checkOptions, storeError } from './errors.ts';
-import { createRootKeys } from './keys.ts';
-import { acquire, createLock, tryAcquire, whileHeld } from './lock.ts';
-import { createQueue } from './recipes/queue.ts';
-import { createSemaphore } from './recipes/semaphore.ts';
-import { runShards } from './recipes/shards.ts';
-import { openSession } from './session.ts';
+import type { Leadership, SessionOptions } from '../api.ts';
+import type { Connection } from '../connection.ts';
+import { Connectivity } from '../connectivity.ts';
+import { lead, observeLeader, readLeader } from '../election.ts';
+import { checkOptions, storeError } from '../errors.ts';
+import { createRootKeys } from '../keys.ts';
+import { acquire, createLock, tryAcquire, whileHeld } from '../lock.ts';
+import { createQueue } from '../recipes/queue.ts';
+import { createSemaphore } from '../recipes/semaphore.ts';
+import { runShards } from '../recipes/shards.ts';
+import { openSession } from '../session.ts';
+import type { ConnectOptions, StoreClient } from './api.ts';
 import { resolveSettings } from './settings.ts';
 
 /**
