@@ -13,13 +13,3 @@ const manifest = JSON.parse(readFileSync(new URL('../../package.json', import.me
 export const workspaces: ReadonlyMap<string, string> = new Map(
   manifest.workspaces.map((directory) => [basename(directory), directory]),
 );
-
-/**
- * Returns the directory of the package that a developer has named with `PACKAGE=`.
- * @throws Error if there is no such package
- */
-export function packageDirectory(name: string | undefined): string {
-  const directory = workspaces.get(name ?? '');
-  if (directory === undefined) throw new Error(`PACKAGE must be one of: ${[...workspaces.keys()].join(', ')}`);
-  return directory;
-}

@@ -9,7 +9,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Report } from 'c8';
 import { root } from '#support/runner/suites.js';
-import { packageDirectory, workspaces } from '#support/workspaces.js';
+import { workspaces } from '#support/workspaces.js';
+import { packageDirectory } from './package-directory.ts';
 
 const { PACKAGE, ONLY } = process.env;
 const directories = PACKAGE ? [packageDirectory(PACKAGE)] : [...workspaces.values()];

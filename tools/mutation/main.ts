@@ -12,7 +12,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { seededRandomness } from '@flotilla/base';
 import { allTestFiles, isLong, root, selectFiles, sizeAndSeed } from '#support/runner/suites.js';
-import { packageDirectory } from '#support/workspaces.js';
+import { packageDirectory } from './package-directory.ts';
 import { compileInto, copyRepository } from './copy.ts';
 import { type Mutant, type Source, findMutants, plantMutants } from './mutants.ts';
 import type { Plan } from './trial.ts';
