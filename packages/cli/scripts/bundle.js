@@ -233,7 +233,7 @@ const publicEntries = {
 const throughClient = {
   name: 'through-client',
   setup({ onResolve }) {
-    onResolve({ filter: /^@flotilla[/]api-client$/ }, () => ({ path: './client.cjs', external: true }));
+    onResolve({ filter: /^@flotilla[/]api-client([/]controller)?$/ }, () => ({ path: './client.cjs', external: true }));
   },
 };
 /**

@@ -84,6 +84,13 @@ t.test('the example code of the guides works against a cluster', async (t) => {
     },
   );
 
+  await t.test('the example operator with webhooks compiles in strict mode, and passes its test', async (t) => {
+    const cwd = await compileExample(t, 'webhooks');
+    const { code, stdout, stderr } = await runCommand(process.execPath, ['operator.test.js'], { cwd });
+    t.equal(code, 0, 'the test passes', { stdout, stderr });
+    t.notMatch(stderr, 'plain Lease');
+  });
+
   await t.test("the README's controller repairs an edited ConfigMap", async (t) => {
     const namespace = await cluster.namespace();
     await namespace.apply(join(repository, 'examples/web.yaml'));

@@ -50,6 +50,14 @@ export {
   createEventRecorder,
 } from './event-recorder.ts';
 export {
+  type CallFailure,
+  type CallSelector,
+  type CallVerb,
+  type ClientFaults,
+  type FaultyClient,
+  withFaults,
+} from './faults.ts';
+export {
   type Indexer,
   type Indexers,
   type ReadonlyIndexer,

@@ -487,17 +487,21 @@ export {
   encodeDockerServiceOptions,
 } from './docker/service-options.ts';
 export { sharedReclaimPolicyAnnotation, sharedVolumeLabel, sharedVolumeOf } from './volume/local-provisioner.ts';
+export { dnsLabelProblems } from './validation/names.ts';
 export { isExtended } from './validation/resource-names.ts';
 export {
   type Annotation,
   type Label,
   type QualifiedName,
+  deadNodeAnnotation,
   fencedRenewalAnnotation,
   keepIdAnnotation,
   hubLabel,
   networkReport,
   nodeReport,
   networkLabelPrefix,
+  podFaultAnnotation,
+  podFaults,
   serviceLabel,
   starvationAnnotation,
 } from './metadata-keys.ts';

@@ -42,6 +42,24 @@ export const keepIdAnnotation = 'flotilla.dev/keep-id' satisfies Annotation<{
   isPublic: true;
 }>;
 
+export const podFaults = ['crash', 'unready', 'image-pull'] as const;
+
+/** Makes a simulated pod fail for as long as it is present. Its value is one of `podFaults`. */
+export const podFaultAnnotation = 'flotilla.dev/simulated-fault' satisfies Annotation<{
+  on: 'Pod';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
+
+/** If `true`, a simulated node sends no heartbeats, and its pods are not updated. */
+export const deadNodeAnnotation = 'flotilla.dev/simulated-dead' satisfies Annotation<{
+  on: 'Node';
+  value: 'boolean';
+  writer: 'node';
+  isPublic: false;
+}>;
+
 /** The labels that mark a pod as attached to a Docker network, whose name follows the prefix. */
 export const networkLabelPrefix = 'network.compose.flotilla.dev/' satisfies Label<{
   on: 'Pod';

@@ -1,5 +1,5 @@
 /** Builds the Node object of a simulated node. */
-import { type Node, type NodeCondition, gitVersion, timestamp } from '@flotilla/api';
+import { type Node, type NodeCondition, deadNodeAnnotation, gitVersion, timestamp } from '@flotilla/api';
 
 export interface Machine {
   readonly name: string;
@@ -48,6 +48,14 @@ export function nodeConditions(known: readonly NodeCondition[], nowMs: number): 
     const lastTransitionTime = old?.status === status ? old.lastTransitionTime : now;
     return { type, status, reason, message, lastHeartbeatTime: now, lastTransitionTime };
   });
+}
+
+export const isDead = (node: Node | undefined): boolean => node?.metadata.annotations?.[deadNodeAnnotation] === 'true';
+
+/** Returns the conditions that the node controller gives a silent node. */
+export function deadConditions(nowMs: number): readonly NodeCondition[] {
+  const unknown = { status: 'Unknown', reason: 'NodeStatusUnknown', message: 'Kubelet stopped posting node status.' };
+  return nodeConditions([], nowMs).map((condition) => ({ ...condition, ...unknown }));
 }
 
 export function nodeObject({ name, ordinal, zone, cpu, memory, pods }: Machine, nowMs: number): Node {

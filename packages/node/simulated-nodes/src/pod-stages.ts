@@ -8,6 +8,8 @@
  * - A pod with the label `pod-container-running-failed.stage.kwok.x-k8s.io: "true"` fails instead. The annotations
  *   `delay`, `exit-code`, `reason` and `message` with that same prefix describe the failure.
  * - A deleted pod is removed immediately, or after `pod-delete.stage.kwok.x-k8s.io/delay`.
+ * - A pod with `podFaultAnnotation` shows that fault until the annotation is removed.
+ * - A status that someone else has written stays if one of its containers is not ready.
  *
  * If a stage has both `delay` and `jitter-delay`, its delay is chosen at random between the two.
  */
@@ -20,13 +22,25 @@ import {
   controllerOf,
   isFinished,
   isReady,
+  podFaultAnnotation,
+  podFaults,
   timestamp,
 } from '@flotilla/api';
 import { durationMs } from '@flotilla/base';
 
 const failedStage = 'pod-container-running-failed.stage.kwok.x-k8s.io';
 
-export type Stage = 'ready' | 'complete' | 'failed' | 'delete';
+type Fault = (typeof podFaults)[number];
+export type Stage = 'ready' | 'complete' | 'failed' | 'delete' | Fault;
+
+const isFault = (stage: string | undefined): stage is Fault => podFaults.some((fault) => fault === stage);
+const faultMessage = (fault: Fault): string => `simulated fault: ${fault}`;
+
+/** Returns the fault that the pod's status shows. */
+function shownFault({ status }: Pod): Fault | undefined {
+  const message = status?.conditions?.find(({ type }) => type === 'ContainersReady')?.message;
+  return message ? podFaults.find((fault) => message === faultMessage(fault)) : undefined;
+}
 
 /** Returns the next lifecycle stage of a pod that is bound to a node, or undefined if its status will not change. */
 export function nextStage(pod: Pod): Stage | undefined {
@@ -39,7 +53,12 @@ export function nextStage(pod: Pod): Stage | undefined {
     return deletionGracePeriodSeconds === 0 ? undefined : 'delete';
   }
   if (isFinished(pod)) return undefined;
-  if (!isReady(pod)) return 'ready';
+  const [fault, shown] = [pod.metadata.annotations?.[podFaultAnnotation], shownFault(pod)];
+  if (fault === 'crash' && pod.spec.restartPolicy === 'Never') return 'failed';
+  if (isFault(fault)) return fault === shown ? undefined : fault;
+  if (shown) return 'ready';
+  // The node controller changes only the Ready condition, so its pods recover with their node.
+  if (!isReady(pod)) return pod.status?.containerStatuses?.some(({ ready }) => !ready) ? undefined : 'ready';
   if (labels?.[failedStage] === 'true') return 'failed';
   const ends = controllerOf(pod)?.kind === 'Job' || delayText(pod, 'complete') !== undefined;
   return ends ? 'complete' : undefined;
@@ -67,6 +86,15 @@ export interface StageContext {
   readonly nowMs: number;
 }
 
+const phases = {
+  ready: 'Running',
+  complete: 'Succeeded',
+  failed: 'Failed',
+  crash: 'Running',
+  unready: 'Running',
+  'image-pull': 'Pending',
+} as const;
+
 /** Returns the status that the pod has once it has entered the stage. */
 export function statusAfter(
   pod: Pod,
@@ -77,10 +105,9 @@ export function statusAfter(
   const known = pod.status ?? {};
   const isRunning = stage === 'ready';
   const address = pod.spec.hostNetwork === true ? hostIP : (known.podIP ?? podIP);
-  const ended =
-    stage === 'complete'
-      ? { Ready: 'PodCompleted', ContainersReady: 'PodCompleted' }
-      : { Ready: 'PodFailed', ContainersReady: 'PodFailed' };
+  const unready = isFault(stage)
+    ? { reason: 'ContainersNotReady', message: faultMessage(stage) }
+    : { reason: stage === 'complete' ? 'PodCompleted' : 'PodFailed' };
   const condition = (type: 'Initialized' | 'Ready' | 'ContainersReady'): PodCondition => {
     const status = isRunning || type === 'Initialized' ? 'True' : 'False';
     const old = known.conditions?.find((one) => one.type === type);
@@ -89,14 +116,14 @@ export function statusAfter(
       type,
       status,
       lastTransitionTime,
-      ...(status === 'False' && type !== 'Initialized' && { reason: ended[type] }),
+      ...(status === 'False' && unready),
     };
   };
   const own = [condition('Initialized'), condition('Ready'), condition('ContainersReady')];
   const others = (known.conditions ?? []).filter(({ type }) => !own.some((one) => one.type === type));
   return {
     ...known,
-    phase: isRunning ? 'Running' : stage === 'complete' ? 'Succeeded' : 'Failed',
+    phase: phases[stage],
     hostIP,
     hostIPs: [{ ip: hostIP }],
     podIP: address,
@@ -115,7 +142,7 @@ export function statusAfter(
 /** An init container succeeds at once, except that a sidecar runs for as long as its pod. */
 function initContainerStatus(pod: Pod, container: Container, stage: Stage, now: string): ContainerStatus {
   if (container.restartPolicy === 'Always')
-    return containerStatus(pod, container, stage === 'ready' ? stage : 'complete', now);
+    return containerStatus(pod, container, stage === 'ready' || isFault(stage) ? 'ready' : 'complete', now);
   return { ...containerStatus(pod, container, 'complete', pod.status?.startTime ?? now), ready: true };
 }
 
@@ -129,7 +156,18 @@ function containerStatus(
   const known = pod.status?.containerStatuses?.find(hasName) ?? pod.status?.initContainerStatuses?.find(hasName);
   const startedAt = known?.state?.running?.startedAt ?? now;
   const common = { name, image, imageID: '', restartCount: known?.restartCount ?? 0 };
-  if (stage === 'ready') return { ...common, ready: true, started: true, state: { running: { startedAt } } };
+  if (stage === 'ready' || stage === 'unready') {
+    const lastState = known?.lastState;
+    const running = { ready: stage === 'ready', started: true, state: { running: { startedAt } } };
+    return { ...common, ...running, ...(lastState && { lastState }) };
+  }
+  const waiting = (reason: string, message: string) => ({
+    ...common,
+    ready: false,
+    started: false,
+    state: { waiting: { reason, message } },
+  });
+  if (stage === 'image-pull') return waiting('ImagePullBackOff', `Back-off pulling image "${image}"`);
   const { annotations = {} } = pod.metadata;
   const failure = {
     exitCode: Number(annotations[`${failedStage}/exit-code`] ?? 1),
@@ -137,5 +175,8 @@ function containerStatus(
     message: annotations[`${failedStage}/message`],
   };
   const outcome = stage === 'complete' ? { exitCode: 0, reason: 'Completed' } : failure;
-  return { ...common, ready: false, started: false, state: { terminated: { ...outcome, startedAt, finishedAt: now } } };
+  const state = { terminated: { ...outcome, startedAt, finishedAt: now } };
+  if (stage !== 'crash') return { ...common, ready: false, started: false, state };
+  const backOff = waiting('CrashLoopBackOff', `back-off 10s restarting failed container=${name}`);
+  return { ...backOff, restartCount: common.restartCount + 1, lastState: state };
 }

@@ -4,7 +4,7 @@
  * pods and one of Nodes. If only one node is simulated and none is adopted, it watches only its own objects, so a
  * kubelet's credential is sufficient.
  */
-import { type Node, type Pod, type PodStatus, isReady, nodes, pods as podKind } from '@flotilla/api';
+import { type Node, type Pod, type PodStatus, findCondition, isReady, nodes, pods as podKind } from '@flotilla/api';
 import {
   type ApiClient,
   type Informer,
@@ -33,7 +33,15 @@ import {
 import { Admissions } from './admissions.ts';
 import { toCachedPod } from './cached-pods.ts';
 import { createLeaseKeeper, spreadFirstRenewals } from './heartbeats.ts';
-import { type Machine, isAdoptable, simulatedHostIp, nodeConditions, nodeObject } from './node.ts';
+import {
+  type Machine,
+  deadConditions,
+  isAdoptable,
+  isDead,
+  simulatedHostIp,
+  nodeConditions,
+  nodeObject,
+} from './node.ts';
 import { defaults } from './options.ts';
 import { type Stage, statusAfter } from './pod-stages.ts';
 import { createTimetable } from './timetable.ts';
@@ -98,11 +106,11 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
   const admissions = new Admissions();
   const queueOf = (): WorkQueue => createWorkQueue({ clock, randomness, backoff: { initialMs: 100, maxMs: 10_000 } });
   const [nodeQueue, leaseQueue, podQueue] = [queueOf(), queueOf(), queueOf()];
-  const lives = (name: string | undefined): boolean => name !== undefined && machines.has(name) && !paused.has(name);
+  const lives = (name = ''): boolean => machines.has(name) && !paused.has(name) && !isDead(nodeCache.get(name));
 
   const keepNode = async (name: string, signal: AbortSignal): Promise<void> => {
     const machine = machines.get(name);
-    if (machine && lives(name)) await registerNode({ client, clock }, machine, nodeCache.get(name), signal);
+    if (machine && !paused.has(name)) await registerNode({ client, clock }, machine, nodeCache.get(name), signal);
   };
 
   const advance = podAdvancer({ client, clock, machines, lives, nodeCache, podCache, timetable, admissions });
@@ -125,7 +133,7 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
   };
   if (options.adopts) adoptNodes(nodeCache, machines, { ...options, onAdopted: resume });
   nodeCache.onChange({
-    updated: (_, node) => nodeQueue.add(node.metadata.name),
+    updated: (old, node) => (isDead(old) && !isDead(node) ? resume(node.metadata.name) : nodeQueue.add(keyOf(node))),
     deleted: ({ metadata }) => {
       leaseKeeper.forget(metadata.name);
       nodeQueue.add(metadata.name);
@@ -201,7 +209,8 @@ function adoptNodes(
 }
 
 /**
- * Creates the Node of a simulated machine, or restores its Ready status.
+ * Creates the Node of a simulated machine, or restores its Ready status. A dead node reports `Unknown` itself, so that a
+ * test need not wait for the node controller's grace period.
  * @param node the cached Node, or undefined if it does not exist
  */
 async function registerNode(
@@ -216,6 +225,12 @@ async function registerNode(
     } catch (error) {
       if (!isAlreadyExists(error)) throw error;
     }
+    return;
+  }
+  if (isDead(node)) {
+    if (findCondition(node, 'Ready')?.status === 'Unknown') return;
+    const status = { ...node.status, conditions: deadConditions(clock.wallMs()) };
+    await client.resource(nodes).updateStatus({ ...node, status }, { signal });
     return;
   }
   // The status is rewritten if the Node is not Ready, because another writer, such as a controller that missed
@@ -251,7 +266,9 @@ function podAdvancer({ client, clock, machines, lives, nodeCache, podCache, time
   const statusOn = (machine: Machine, pod: Pod, stage: Exclude<Stage, 'delete'>): PodStatus => {
     const nowMs = clock.wallMs();
     const rejection =
-      stage === 'ready' && admissions.admit(pod, nodeCache.get(machine.name) ?? nodeObject(machine, nowMs));
+      stage !== 'complete' &&
+      stage !== 'failed' &&
+      admissions.admit(pod, nodeCache.get(machine.name) ?? nodeObject(machine, nowMs));
     if (rejection) return { ...pod.status, phase: 'Failed', ...rejection };
     const podIP = `10.${64 + ((addresses >> 16) & 63)}.${(addresses >> 8) & 255}.${addresses++ & 255}`;
     return statusAfter(pod, stage, { hostIP: simulatedHostIp(machine.ordinal), podIP, nowMs });

@@ -2,7 +2,9 @@
  * Defines the public types of `flotilla/cluster`: the options of `startCluster`, and the cluster object that it
  * returns.
  */
-import type { ApiClient } from '@flotilla/api-client';
+import type { KubeObject } from '@flotilla/api';
+import type { ApiClient, ClientFaults } from '@flotilla/api-client';
+import type { ControllerDefinition } from '@flotilla/api-client/controller';
 
 export interface StartClusterOptions {
   /** The number of nodes. Default: 1. */
@@ -32,6 +34,25 @@ export interface ReadyOptions {
   readonly timeoutMs?: number;
 }
 
+/**
+ * A way for a simulated pod to fail:
+ * - `crash`: its containers exit with code 1, and wait in `CrashLoopBackOff`. With `restartPolicy: Never`, the pod fails.
+ * - `unready`: its containers run, but are not ready.
+ * - `image-pull`: it is `Pending`, and its containers wait in `ImagePullBackOff`.
+ */
+export type PodFault = 'crash' | 'unready' | 'image-pull';
+
+/** A replica that `runOperator` has started. Its faults affect its API calls and timers, but not its webhooks. */
+export interface OperatorReplica extends ClientFaults {
+  /** The name under which this replica holds the Lease. */
+  readonly identity: string;
+  /**
+   * Ends the replica's faults, and shuts it down. Rejects with the code `MISSING_PERMISSION` if its roles did not allow
+   * one of its calls.
+   */
+  stop(): Promise<void>;
+}
+
 /** The operations that a test can perform in one namespace. */
 export interface Scope {
   /** The namespace's name. */
@@ -53,6 +74,11 @@ export interface Scope {
    * last lines of the logs.
    */
   report(): Promise<string>;
+  /**
+   * Makes simulated pods fail: the pod of that name, or all present and future pods with these labels. Resolves, once
+   * none of them is ready, with the function that ends the fault.
+   */
+  failPods(pods: string | Readonly<Record<string, string>>, fault: PodFault): Promise<() => Promise<void>>;
 }
 
 /** A namespace that was created for one test. */
@@ -88,6 +114,18 @@ export interface Cluster extends Scope {
    */
   namespace(name?: string): Promise<TestNamespace>;
   /**
+   * Applies an operator's manifests except for the Deployment, and runs one replica in this process as their
+   * ServiceAccount. Resolves when the replica serves its webhooks. Call it again for another replica. `leaseNamespace`
+   * defaults to `default` instead of `kube-system`.
+   */
+  runOperator<T extends KubeObject, Watched extends readonly KubeObject[] = []>(
+    operator: ControllerDefinition<T, Watched>,
+  ): Promise<OperatorReplica>;
+  /**
+   * Makes a simulated node die. Resolves, once its `Ready` condition is `Unknown`, with the function that revives it.
+   */
+  failNode(name: string): Promise<() => Promise<void>>;
+  /**
    * Takes a snapshot of all objects, for a later `restore`. Rejects with the code `NOT_SUPPORTED` if the cluster has
    * real pods or is replicated.
    */
@@ -111,7 +149,10 @@ export interface Cluster extends Scope {
    * ready only once the store has a quorum. Rejects with the code `COMPONENT_RUNNING` if the process is still running.
    */
   restart(name: string): Promise<void>;
-  /** Stops the cluster and removes all its data. It is safe to call more than once. */
+  /**
+   * Stops the operators and the cluster, and removes all its data. It is safe to call more than once. Rejects if an
+   * operator's `stop` does.
+   */
   close(): Promise<void>;
   /** Like `close`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void>;

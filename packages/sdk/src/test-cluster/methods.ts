@@ -5,7 +5,10 @@ import { OperatingError } from '@flotilla/base';
 import { type KubeConnection, connectionTo, bodyOrThrow } from '@flotilla/api-client/raw-connection';
 import type { Cluster, TestNamespace } from './api.ts';
 import type { FailoverRequest } from './failover.ts';
-import { pause, createScope } from './scope.ts';
+import { createOperators } from './operators.ts';
+import { pause } from './polling.ts';
+import { createScope } from './scope.ts';
+import { nodeKiller, refuseFaults } from './simulated-faults.ts';
 
 /**
  * The connection to wherever a test cluster runs: a worker thread for simulated pods, or a separate process for real
@@ -21,29 +24,34 @@ export interface ClusterHost extends Pick<Cluster, 'kubeconfig' | 'snapshot' | '
 
 const pollMs = 10;
 
-export function buildClusterHandle({
-  access,
-  kubeconfig,
-  snapshot,
-  restore,
-  failover = refuseFailover,
-  end,
-}: ClusterHost): Cluster {
+export function buildClusterHandle(host: ClusterHost, pods: 'simulated' | 'real'): Cluster {
+  const { access, kubeconfig, snapshot, restore, failover = refuseFailover, end } = host;
   const connection = connectionTo(access);
   const client = createTestClient(access);
+  const scope = createScope(connection, 'default', pods);
+  // The administrator's certificate is left out because it would take precedence over the token.
+  const tls = access.tls && { ca: access.tls.ca, serverName: access.tls.serverName };
+  const connectWith = (token: string): ApiClient => createTestClient({ server: access.server, tls, token });
+  const operators = createOperators({ connection, apply: (...manifests) => scope.apply(...manifests), connectWith });
   let closing: Promise<void> | undefined;
   const closeAll = async (): Promise<void> => {
-    client.close();
-    connection.close();
-    await end();
+    try {
+      await operators.close();
+    } finally {
+      client.close();
+      connection.close();
+      await end();
+    }
   };
   const close = (): Promise<void> => (closing ??= closeAll());
   return {
-    ...createScope(connection, 'default'),
+    ...scope,
     server: access.server,
     kubeconfig,
     client,
-    namespace: (name = `test-${randomBytes(4).toString('hex')}`) => makeNamespace(connection, name),
+    namespace: (name = `test-${randomBytes(4).toString('hex')}`) => makeNamespace(connection, name, pods),
+    runOperator: (operator) => operators.run(operator),
+    failNode: pods === 'real' ? refuseFaults : nodeKiller(connection),
     snapshot,
     restore,
     leader: (name) => failover({ type: 'leader', name }),
@@ -77,7 +85,11 @@ function refuseFailover({ type }: FailoverRequest): Promise<never> {
   return Promise.reject(new OperatingError('NOT_SUPPORTED', text));
 }
 
-async function makeNamespace(connection: KubeConnection, name: string): Promise<TestNamespace> {
+async function makeNamespace(
+  connection: KubeConnection,
+  name: string,
+  pods: 'simulated' | 'real',
+): Promise<TestNamespace> {
   const path = `/api/v1/namespaces/${encodeURIComponent(name)}`;
   const body = { type: 'application/json', value: { apiVersion: 'v1', kind: 'Namespace', metadata: { name } } };
   bodyOrThrow(await connection.send({ method: 'POST', path: '/api/v1/namespaces', body }));
@@ -94,5 +106,5 @@ async function makeNamespace(connection: KubeConnection, name: string): Promise<
     if (answer.status !== 404) bodyOrThrow(answer);
     while (await isThere(path)) await pause(pollMs);
   };
-  return { ...createScope(connection, name), delete: remove, [Symbol.asyncDispose]: remove };
+  return { ...createScope(connection, name, pods), delete: remove, [Symbol.asyncDispose]: remove };
 }

@@ -2,8 +2,6 @@
  * Implements a Scope: one namespace of a test cluster, with methods to apply manifests, wait until objects are ready,
  * and report problems.
  */
-import { performance } from 'node:perf_hooks';
-import timers from 'node:timers/promises';
 import { type Readiness, assessCustomReadiness, assessReadiness } from '@flotilla/api/readiness';
 import { OperatingError, isRecord } from '@flotilla/base';
 import {
@@ -19,15 +17,10 @@ import {
 import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
 import { type Manifest, parseManifests, readManifests } from '@flotilla/cluster/manifests';
 import type { ReadyOptions, Scope } from './api.ts';
+import { defaultTimeoutMs, monotonicMs, pause, pollMs } from './polling.ts';
+import { podBreaker, refuseFaults } from './simulated-faults.ts';
 
-// The timer and the clock are captured when the module loads, because a test may later replace them with fakes.
-export const pause: (delayMs: number) => Promise<void> = timers.setTimeout;
-const monotonicMs = performance.now.bind(performance);
-
-const defaultTimeoutMs = 30_000;
-const pollMs = 25;
-
-export function createScope(connection: KubeConnection, namespace: string): Scope {
+export function createScope(connection: KubeConnection, namespace: string, pods: 'simulated' | 'real'): Scope {
   return {
     name: namespace,
     async apply(...manifests) {
@@ -40,6 +33,7 @@ export function createScope(connection: KubeConnection, namespace: string): Scop
       const deadlineMs = monotonicMs() + timeoutMs;
       for (const name of names) await untilReady(connection, { name, namespace, deadlineMs, timeoutMs });
     },
+    failPods: pods === 'real' ? refuseFaults : podBreaker(connection, namespace),
     report: () => reportOf(connection, namespace),
   };
 }

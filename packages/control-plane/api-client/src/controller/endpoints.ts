@@ -2,6 +2,8 @@
 import { type Logger, OperatingError, errorMessageOf } from '@flotilla/base';
 import { type Metrics, createEndpoints, buildGauge, processMetrics } from '@flotilla/base/metrics';
 import { startMetricsServer } from '../monitoring/metrics-server.ts';
+import type { WebhookServer } from '../webhooks/server.ts';
+import type { CacheGuard } from './cache-guard.ts';
 import type { ReconcileHealth } from './health.ts';
 
 /** The address on which a controller serves `/healthz`, `/livez`, `/readyz` and `/metrics`. */
@@ -15,9 +17,17 @@ export interface EndpointAddress {
   readonly port?: number | undefined;
 }
 
+export const podEndpointPort = 8080;
+
+const isInPod = (): boolean => Boolean(process.env['KUBERNETES_SERVICE_HOST']);
+
+/** An empty host makes Node.js listen on all addresses, both IPv4 and IPv6 if the pod has both. */
+export const defaultListenHost = (): string => (isInPod() ? '' : '127.0.0.1');
+
 /**
- * The state of a controller replica. A standby reports itself as ready. Otherwise a rolling update would deadlock: the
- * new replica would wait for the old leader to exit, and the old leader is only stopped when the new replica is ready.
+ * The state of a controller replica. A standby that could lead reports itself as ready. Otherwise a rolling update would
+ * deadlock: the new replica would wait for the old leader to exit, and the old leader is only stopped when the new
+ * replica is ready.
  */
 export type ReplicaState = 'standby' | 'syncing' | 'leading';
 
@@ -26,6 +36,8 @@ interface EndpointOptions extends EndpointAddress {
   readonly metrics: Metrics;
   readonly state: () => ReplicaState;
   readonly health: ReconcileHealth;
+  readonly guard: Pick<CacheGuard, 'problem'> | undefined;
+  readonly webhooks: Pick<WebhookServer, 'problem'> | undefined;
   readonly logger: Logger;
 }
 
@@ -34,9 +46,8 @@ interface EndpointOptions extends EndpointAddress {
  * @throws OperatingError `LISTEN_FAILED` if the server cannot listen on the address
  */
 export async function serveEndpoints(options: EndpointOptions): Promise<{ close(): Promise<void> }> {
-  const isInPod = Boolean(process.env['KUBERNETES_SERVICE_HOST']);
-  // An empty host makes Node.js listen on all addresses, both IPv4 and IPv6 if the pod has both.
-  const { name, metrics, state, logger, host = isInPod ? '' : '127.0.0.1', port = isInPod ? 8080 : 0 } = options;
+  const { name, metrics, state, webhooks, logger } = options;
+  const { host = defaultListenHost(), port = isInPod() ? podEndpointPort : 0 } = options;
   metrics.collect(() => [
     ...processMetrics(),
     buildGauge('leader_election_master_status', '1 if this process leads the election.', [
@@ -44,7 +55,8 @@ export async function serveEndpoints(options: EndpointOptions): Promise<{ close(
     ]),
   ]);
   const readiness = () => [
-    { name: 'informer-sync', problem: state() === 'syncing' ? 'the caches have not synced yet' : undefined },
+    { name: 'informer-sync', problem: findCacheProblem(options) },
+    ...(webhooks ? [{ name: 'webhooks', problem: webhooks.problem() }] : []),
   ];
   const liveness = () => [{ name: 'workers', problem: options.health.problem() }];
   const endpoints = createEndpoints({ metrics, liveness, readiness });
@@ -56,4 +68,15 @@ export async function serveEndpoints(options: EndpointOptions): Promise<{ close(
     const problem = `failed to serve health and metrics (${errorMessageOf(cause)})`;
     throw new OperatingError('LISTEN_FAILED', `${problem}: choose another port in the option "endpoints"`, { cause });
   }
+}
+
+/**
+ * Only a refusal makes a replica with webhooks unready. A list may need the conversion webhook, which the API server
+ * reaches only in ready pods.
+ */
+function findCacheProblem({ state, guard, webhooks }: EndpointOptions): string | undefined {
+  if (state() === 'leading') return undefined;
+  const problem = guard?.problem();
+  if (webhooks) return problem?.isRefusal ? problem.message : undefined;
+  return state() === 'syncing' ? 'the caches have not synced yet' : problem?.message;
 }

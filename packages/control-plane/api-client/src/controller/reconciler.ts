@@ -6,10 +6,13 @@
  * wait occupies a worker beyond the reconcile's deadline.
  */
 import type { KubeObject } from '@flotilla/api';
-import { type Logger, OperatingError } from '@flotilla/base';
+import type { Logger } from '@flotilla/base';
 import type { ApiClient, ResourceType } from '../client/client.ts';
 import type { EventRecorder } from '../event-recorder.ts';
 import type { ReadonlyIndexer } from '../informer/indexer.ts';
+import type { AdmissionContext, Denial } from '../webhooks/admission.ts';
+import type { VersionConversion } from '../webhooks/conversion.ts';
+import type { WebhookOptions } from '../webhooks/server.ts';
 import { type Reconcile, type Requeue, isRequeue } from '../work-queue/workers.ts';
 import { type Deadline, runWithDeadline } from './deadline.ts';
 import { addFinalizer, hasFinalizer, removeFinalizer } from './finalizer.ts';
@@ -37,6 +40,14 @@ export interface ReconcileContext {
   readonly cache: <T extends KubeObject>(kind: ResourceType<T>) => ReadonlyIndexer<T>;
 }
 
+/** A permission in the watched namespaces, or in the whole cluster if the kind is cluster-scoped. */
+export interface Permission {
+  readonly kind: ResourceType;
+  /** For example, `status` or `scale`. */
+  readonly subresource?: string | undefined;
+  readonly verbs: readonly string[];
+}
+
 export interface ReconcilerOptions<
   T extends KubeObject,
   Watched extends readonly KubeObject[] = [],
@@ -57,6 +68,18 @@ export interface ReconcilerOptions<
    * `finalizer` is added before an object's first reconcile, and removed when this function returns without a `Requeue`.
    */
   finalize?(object: T, context: ReconcileContext): Promise<Requeue | undefined | void>;
+  /** An admission webhook for each creation and update. It returns its reasons for denying the write, or nothing. */
+  validate?(object: T, context: AdmissionContext<T>): Denial | Promise<Denial>;
+  /** An admission webhook that runs before `validate`. It returns the changed object, or nothing. */
+  mutate?(
+    object: T,
+    context: AdmissionContext<T>,
+  ): NoInfer<T> | undefined | void | Promise<NoInfer<T> | undefined | void>;
+  /** A conversion webhook, with a `conversion` for each other version of the kind. */
+  readonly convert?: readonly VersionConversion[] | undefined;
+  readonly webhooks?: WebhookOptions | undefined;
+  /** What the roles in the operator's manifests must allow beyond `kind`, `owns` and `watches`. */
+  readonly permissions?: readonly Permission[] | undefined;
 }
 
 interface Replica {
@@ -69,17 +92,11 @@ interface Replica {
 /** Without a delay, a reconcile that does no I/O and requeues itself would starve the event loop. */
 const requeueMinMs = 10;
 
-/** @throws OperatingError `INVALID_OPTIONS` */
 export function reconcilerSetup<T extends KubeObject>(
   options: ReconcilerOptions<T, readonly KubeObject[]>,
   { name, timeoutMs, shutdown, health }: Replica,
 ): ControllerSetup {
-  const { workers = 4, finalizer } = options;
-  if (options.finalize ? !finalizer?.includes('/') : finalizer !== undefined)
-    throw new OperatingError(
-      'INVALID_OPTIONS',
-      'set both "finalize" and a "finalizer" such as example.com/cleanup, or neither',
-    );
+  const { workers = 4 } = options;
   /** The reconciles that are past their deadline, by key. They can outlive their term. */
   const overdue = new Map<string, Promise<unknown>>();
 

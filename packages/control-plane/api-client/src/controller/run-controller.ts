@@ -6,17 +6,28 @@
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { KubeObject } from '@flotilla/api';
-import { type Clock, OperatingError, type Running, createLogger, createTaskGroup, systemClock } from '@flotilla/base';
+import {
+  type Clock,
+  type Running,
+  createLogger,
+  createTaskGroup,
+  sleep,
+  systemClock,
+  withAnySignal,
+} from '@flotilla/base';
 import { Metrics, workQueueMetrics } from '@flotilla/base/metrics';
 import type { ApiClient } from '../client/client.ts';
-import { defaultLeaseNamespace } from '../election/election.ts';
 import { type LeaderElectorOptions, type LeaderTerm, createLeaderElector } from '../election/leader-elector.ts';
 import { type LogSink, loggerOver } from '../log-sink.ts';
+import { serveWebhooks } from '../webhooks/server.ts';
+import { createCacheGuard } from './cache-guard.ts';
 import { connectController } from './connect.ts';
-import { type EndpointAddress, type ReplicaState, serveEndpoints } from './endpoints.ts';
+import { type EndpointAddress, type ReplicaState, defaultListenHost, serveEndpoints } from './endpoints.ts';
 import { createReconcileHealth } from './health.ts';
+import { type AnyControllerOptions, checkControllerOptions, hasSetup, leaseNamespaceOf } from './options.ts';
 import { type ReconcilerOptions, reconcilerSetup } from './reconciler.ts';
 import { type ControllerSetup, runTerm } from './term.ts';
+import { cacheSources } from './triggers.ts';
 
 /** The options that every controller has. */
 export interface ControllerOptions extends Pick<LeaderElectorOptions, 'replication' | 'endsTermOnExpiry'> {
@@ -26,13 +37,18 @@ export interface ControllerOptions extends Pick<LeaderElectorOptions, 'replicati
    * such as `greeter`.
    */
   readonly name: string;
-  /** The namespace of the Lease. All replicas must agree on it. Default: the option `namespace`, or else `kube-system`. */
+  /**
+   * The namespace of the Lease, and of the operator's manifests. All replicas must agree on it. Default: `namespace`,
+   * the first of `namespaces`, or else `kube-system`.
+   */
   readonly leaseNamespace?: string | undefined;
   /**
    * Milliseconds after which a reconcile fails, its signal is aborted, and its client refuses writes. If it is still
    * running 10 s later, the health checks fail. With `setup`, only the health checks apply. Default: 60,000.
    */
   readonly reconcileTimeoutMs?: number | undefined;
+  /** Milliseconds after which a leader with a cache that has not synced gives way. Default: 120,000. */
+  readonly cacheSyncTimeoutMs?: number | undefined;
   /**
    * The API client to use. A caller that passes a client must also close it. Default: a new client with the credentials
    * from `findCredentials`.
@@ -54,14 +70,12 @@ export interface ControllerOptions extends Pick<LeaderElectorOptions, 'replicati
 }
 
 /**
- * An alternative to the options `kind` and `reconcile`, for a controller that needs several queues, indexes or timers.
+ * An alternative to the options `kind` and `reconcile`, for a controller that needs several queues or timers.
  * Its queues neither enforce a deadline nor wait for the caches to see their writes.
  */
 export interface SetupOptions {
   readonly setup: ControllerSetup;
 }
-
-const objectName = /^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$/;
 
 /**
  * Runs a controller until it is stopped. Any number of replicas may run, and only the elected leader reconciles. On
@@ -69,35 +83,28 @@ const objectName = /^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$/;
  * plain Lease, as client-go does.
  *
  * The promise resolves after a clean shutdown: running reconciles have returned, pending Events are written, and the
- * lease is released. The promise rejects at startup if there are no credentials, or if the API server is unreachable or
- * rejects the credentials. During later outages the controller keeps retrying.
+ * lease is released. The promise rejects at startup if an option is unknown or invalid, if there are no credentials,
+ * or if the API server is unreachable or rejects the credentials. During later outages the controller keeps retrying.
  */
 export async function runController<T extends KubeObject, Watched extends readonly KubeObject[] = []>(
   options: ControllerOptions & (ReconcilerOptions<T, Watched> | SetupOptions),
 ): Promise<void> {
-  await runReplica<T>(options, options.client ?? connectController);
+  checkControllerOptions<T>(options);
+  await runReplica<T>(options, options.client ?? connectController, { createCacheGuard, serveWebhooks });
 }
 
-/** @param source a client that the caller owns, or a function that opens one */
+/**
+ * @param source a client that the caller owns, or a function that opens one
+ * @param standalone the parts that a component of a larger process neither runs nor bundles
+ */
 async function runReplica<T extends KubeObject>(
-  options: ControllerOptions & (ReconcilerOptions<T, readonly KubeObject[]> | SetupOptions),
+  options: AnyControllerOptions<T>,
   source: ApiClient | typeof connectController,
+  standalone?: { readonly createCacheGuard: typeof createCacheGuard; readonly serveWebhooks: typeof serveWebhooks },
 ): Promise<void> {
   const { name, endpoints = {}, leaseTtlSeconds: ttlSeconds = 15, eventSource = name, clock = systemClock } = options;
-  if (!objectName.test(name)) {
-    const rule = "lower-case letters, digits, '-' and '.'";
-    throw new OperatingError(
-      'INVALID_OPTIONS',
-      `the name of a controller must consist of ${rule}, but it is "${name}"`,
-    );
-  }
-  const { reconcileTimeoutMs: timeoutMs = 60_000 } = options;
-  for (const [option, value] of Object.entries({ reconcileTimeoutMs: timeoutMs, leaseTtlSeconds: ttlSeconds })) {
-    if (typeof value !== 'number' || !(value > 0))
-      throw new OperatingError('INVALID_OPTIONS', `${option} must be a positive number, but it is ${value}`);
-  }
-  const leaseNamespace =
-    options.leaseNamespace || ('namespace' in options && options.namespace) || defaultLeaseNamespace;
+  const { reconcileTimeoutMs: timeoutMs = 60_000, cacheSyncTimeoutMs: syncTimeoutMs = 120_000 } = options;
+  const leaseNamespace = leaseNamespaceOf(options);
   const { identity = `${hostname()}_${process.pid}_${randomBytes(3).toString('hex')}` } = options;
   const logger = loggerOver(options.logger ?? createLogger({ component: name, level: 'info' }));
   const metrics = endpoints === false ? undefined : new Metrics();
@@ -118,20 +125,42 @@ async function runReplica<T extends KubeObject>(
   };
 
   try {
-    const setup =
-      'setup' in options ? options.setup : reconcilerSetup(options, { name, timeoutMs, health, shutdown: signal });
+    const reconciler = hasSetup(options) ? undefined : options;
+    const setup = hasSetup(options)
+      ? options.setup
+      : reconcilerSetup(options, { name, timeoutMs, health, shutdown: signal });
     const lease = { namespace: leaseNamespace, name };
     const client = typeof source === 'function' ? await source({ lease, metrics, logger, signal }) : source;
     if (client !== source) cleanups.push(() => client.close());
+    const common = { client, clock, logger };
+    const declared = reconciler ? cacheSources(reconciler) : [];
+    const guard = standalone?.createCacheGuard({ ...common, declared, syncTimeoutMs });
+    const replica = { ...common, installation: lease, defaultHost: defaultListenHost() };
+    const webhooks = reconciler && (await standalone?.serveWebhooks(reconciler, replica));
+    if (webhooks) cleanups.push(() => webhooks.close());
     if (metrics && health) {
-      const server = await serveEndpoints({ ...endpoints, name, metrics, health, state: () => state, logger });
-      cleanups.push(() => server.close());
+      const status = { metrics, health, guard, webhooks, state: () => state };
+      const server = await serveEndpoints({ ...endpoints, ...status, name, logger });
+      const checks = createTaskGroup();
+      if (guard) checks.run('cache checks', (stopped) => guard.monitor(stopped, () => state === 'leading'));
+      cleanups.push(
+        () => server.close(),
+        () => checks.close(),
+      );
     }
-    logger.info('waiting to lead', { election: name, identity });
+    let resigned = new AbortController();
+    const guarded = guard?.guard(setup, () => resigned.abort()) ?? setup;
     const { replication, endsTermOnExpiry } = options;
-    const onStartedLeading = (leader: LeaderTerm): Promise<void> => lead(leader, setup);
+    const onStartedLeading = (leader: LeaderTerm): Promise<void> => lead(leader, guarded);
     const election = { name, leaseNamespace, identity, ttlSeconds, replication, endsTermOnExpiry };
-    await createLeaderElector({ ...election, client, onStartedLeading, clock, logger }).run(signal);
+    const elector = createLeaderElector({ ...election, ...common, onStartedLeading });
+    for (; !signal.aborted; resigned = new AbortController()) {
+      logger.info('waiting to lead', { election: name, identity });
+      await withAnySignal([signal, resigned.signal], (either) => elector.run(either));
+      // This pause is longer than the interval at which a standby polls a plain Lease.
+      await sleep(clock, (ttlSeconds * 1000) / 3, signal);
+      if (!signal.aborted) await guard?.untilReadable(signal);
+    }
   } catch (error) {
     if (!signal.aborted) throw error;
   } finally {

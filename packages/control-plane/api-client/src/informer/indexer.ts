@@ -85,6 +85,22 @@ export function createIndexer<T extends KubeObject>(indexers: Indexers<T>): Inde
   };
 }
 
+/** Presents several caches with disjoint keys, such as those of several namespaces, as one. */
+export function mergeIndexers<T extends KubeObject>(parts: readonly ReadonlyIndexer<T>[]): ReadonlyIndexer<T> {
+  const [first] = parts;
+  if (first && parts.length === 1) return first;
+  return {
+    get size() {
+      return parts.reduce((sum, part) => sum + part.size, 0);
+    },
+    get: (key) => parts.find((part) => part.get(key))?.get(key),
+    list: () => parts.flatMap((part) => part.list()),
+    byIndex: (index, value) => parts.flatMap((part) => part.byIndex(index, value)),
+    countByIndex: (index, value) => parts.reduce((sum, part) => sum + part.countByIndex(index, value), 0),
+    indexValues: (index) => [...new Set(parts.flatMap((part) => part.indexValues(index)))],
+  };
+}
+
 interface Index<T> {
   readonly valuesOf: (object: T) => readonly string[];
   /** Maps each index value to the objects that have that value, by object key. */

@@ -48,6 +48,8 @@ export interface InformerOptions<T extends KubeObject> extends Selectors, InName
   /** Trims an object before it is cached, to save memory. It must keep the name, uid and resourceVersion. */
   readonly transform?: ((object: T) => T) | undefined;
   readonly hints?: ReadHints | undefined;
+  /** Called after each failed list or watch, before it is retried. */
+  readonly onFailure?: ((error: unknown) => void) | undefined;
   readonly clock?: Clock;
   readonly randomness?: Randomness;
   readonly logger?: LogSink;

@@ -34,6 +34,7 @@ export interface ReflectorOptions<T extends KubeObject> extends Selectors, InNam
   readonly transform: (object: T) => T;
   readonly hints?: ReadHints | undefined;
   readonly sink: ReflectorSink<T>;
+  readonly onFailure?: ((error: unknown) => void) | undefined;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: LogSink;
@@ -180,6 +181,7 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
             delayMs: Math.round(delayMs),
           };
           logger.warn(version === undefined ? 'list failed' : 'watch failed', fields);
+          options.onFailure?.(error);
           if (isVersionLost(error)) version = undefined;
           await sleep(clock, delayMs, either);
         }

@@ -1,0 +1,6 @@
+import { printManifests, runController } from 'flotilla/client';
+import { operator } from './operator.js';
+
+const [command, image = 'sites:dev'] = process.argv.slice(2);
+if (command === 'manifests') printManifests(operator, { image });
+else await runController(operator);

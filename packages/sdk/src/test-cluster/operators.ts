@@ -1,0 +1,164 @@
+/**
+ * Runs operators in the test's process, as the ServiceAccount of their manifests. A TCP proxy takes the place of the
+ * Service, and spreads the API server's connections over the replicas that serve webhooks.
+ */
+import { once } from 'node:events';
+import { type AddressInfo, type Socket, connect, createServer } from 'node:net';
+import type { KubeObject } from '@flotilla/api';
+import { type ApiClient, isForbidden, isNotFound, withFaults } from '@flotilla/api-client';
+import { type ControllerDefinition, operatorManifests, runController } from '@flotilla/api-client/controller';
+import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
+import { OperatingError, joinSockets } from '@flotilla/base';
+import type { OperatorReplica, Scope } from './api.ts';
+import { pollUntil } from './polling.ts';
+
+interface OperatorHost {
+  readonly connection: KubeConnection;
+  readonly apply: Scope['apply'];
+  readonly connectWith: (token: string) => ApiClient;
+}
+
+interface WebhookProxy {
+  readonly url: string;
+  /** The ports of the replicas that are ready. */
+  readonly backends: Set<number>;
+  close(): void;
+}
+
+export interface Operators {
+  run<T extends KubeObject>(operator: ControllerDefinition<T>): Promise<OperatorReplica>;
+  /** Stops all replicas, and rejects as the first `stop` that fails. */
+  close(): Promise<void>;
+}
+
+const leases = { group: 'coordination.k8s.io', version: 'v1', kind: 'Lease', plural: 'leases', namespaced: true };
+
+export function createOperators(host: OperatorHost): Operators {
+  const proxies = new Map<string, Promise<WebhookProxy>>();
+  const running = new Set<OperatorReplica>();
+  return {
+    async run(definition) {
+      const { name, namespace, namespaces = namespace ? [namespace] : [] } = definition;
+      const { leaseNamespace = namespaces[0] ?? 'default' } = definition;
+      const operator = { ...definition, leaseNamespace };
+      const key = `${leaseNamespace}/${name}`;
+      const starting = proxies.get(key) ?? startProxy();
+      proxies.set(key, starting);
+      const proxy = await starting;
+      const manifests = operatorManifests(operator, { image: name, webhookUrl: proxy.url });
+      await host.apply(
+        ...[leaseNamespace, ...namespaces].map((one) => ({
+          apiVersion: 'v1',
+          kind: 'Namespace',
+          metadata: { name: one },
+        })),
+        ...manifests.filter(({ kind }) => kind !== 'Deployment'),
+      );
+      const client = await connectAsAccount(host, { namespace: leaseNamespace, name });
+      const { ready, ...started } = startReplica(operator, client, proxy);
+      const replica: OperatorReplica = { ...started, stop: () => (running.delete(replica), started.stop()) };
+      running.add(replica);
+      await ready.catch(async (error: unknown) => {
+        await replica.stop();
+        throw error;
+      });
+      return replica;
+    },
+    async close() {
+      const outcomes = await Promise.allSettled([...running].map((replica) => replica.stop()));
+      for (const proxy of proxies.values()) (await proxy).close();
+      for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+    },
+  };
+}
+
+/** Returns a client of the ServiceAccount, once the authorizer has seen its roles. */
+async function connectAsAccount(host: OperatorHost, account: { readonly namespace: string; readonly name: string }) {
+  const path = `/api/v1/namespaces/${account.namespace}/serviceaccounts/${account.name}/token`;
+  const value = { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenRequest', spec: { expirationSeconds: 86_400 } };
+  const answer = await host.connection.send({ method: 'POST', path, body: { type: 'application/json', value } });
+  const client = host.connectWith((bodyOrThrow(answer) as { status: { token: string } }).status.token);
+  const mayRead = (): Promise<boolean> =>
+    client
+      .resource(leases)
+      .get(account)
+      .then(() => true, isNotFound);
+  await pollUntil(`${account.name} may read its Lease`, mayRead);
+  return client;
+}
+
+function startReplica<T extends KubeObject>(operator: ControllerDefinition<T>, own: ApiClient, proxy: WebhookProxy) {
+  /** The calls that RBAC has denied, and has not allowed since. */
+  const denials = new Map<string, string>();
+  const { client, clock, ...faults } = withFaults(own, ({ verb, ref }, error) => {
+    const key = [verb, ref.group, ref.resource, ref.subresource, ref.namespace].join();
+    if (isForbidden(error) && / cannot \w+ resource /.test(error.message)) denials.set(key, error.message);
+    else if (error === undefined) denials.delete(key);
+  });
+  const endings = new Set<() => void>();
+  const tracked =
+    <A extends readonly unknown[]>(start: (...options: A) => () => void) =>
+    (...options: A): (() => void) => {
+      const end = start(...options);
+      endings.add(end);
+      return end;
+    };
+  let port: number | undefined;
+  const onReady = (listening: number): void => {
+    proxy.backends.add((port = listening));
+    operator.webhooks?.onReady?.(listening);
+  };
+  const stopping = new AbortController();
+  const { identity = `${operator.name}-${process.hrtime.bigint().toString(36)}` } = operator;
+  const webhooks = { ...operator.webhooks, host: '127.0.0.1', port: 0, onReady };
+  const signal = AbortSignal.any([stopping.signal, ...(operator.signal ? [operator.signal] : [])]);
+  const replica = { identity, client, clock, webhooks, signal };
+  let hasEnded = false;
+  const ended = Promise.allSettled([
+    runController({ endpoints: false, ...operator, ...replica }).finally(() => {
+      hasEnded = true;
+      proxy.backends.delete(port ?? 0);
+      own.close();
+    }),
+  ]);
+  const hasWebhooks = Boolean(operator.validate ?? operator.mutate ?? operator.convert);
+  return {
+    identity,
+    failCalls: tracked(faults.failCalls),
+    hangCalls: tracked(faults.hangCalls),
+    cutOff: tracked(faults.cutOff),
+    pause: tracked(faults.pause),
+    ready: pollUntil(`${operator.name} serves its webhooks`, () => hasEnded || !hasWebhooks || port !== undefined),
+    async stop(): Promise<void> {
+      proxy.backends.delete(port ?? 0);
+      stopping.abort();
+      for (const end of endings) end();
+      const [outcome] = await ended;
+      if (outcome.status === 'rejected') throw outcome.reason;
+      if (denials.size === 0) return;
+      const lines = [`the roles of ${operator.name} lack a rule; add it to "permissions":`, ...denials.values()];
+      throw new OperatingError('MISSING_PERMISSION', lines.join('\n  '));
+    },
+  };
+}
+
+async function startProxy(): Promise<WebhookProxy> {
+  const backends = new Set<number>();
+  const sockets = new Set<Socket>();
+  let turn = 0;
+  const server = createServer((socket) => {
+    const port = [...backends][turn++ % backends.size];
+    if (port === undefined) return void socket.destroy();
+    sockets.add(socket.once('close', () => sockets.delete(socket)));
+    joinSockets(socket, connect(port, '127.0.0.1'));
+  });
+  await once(server.listen(0, '127.0.0.1').unref(), 'listening');
+  return {
+    url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    backends,
+    close() {
+      server.close();
+      for (const socket of sockets) socket.destroy();
+    },
+  };
+}
