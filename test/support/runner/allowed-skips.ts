@@ -292,6 +292,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'the type declarations of flotilla/store are complete and compile in strict mode',
       ],
       'embedding/installed-package.test.ts': ['npx flotilla up runs a pod on a system that imitates macOS'],
+      'embedding/operator-manifests.long.test.ts': ["the example operator's manifests run on Flotilla"],
       'embedding/test-runners.test.ts': ['the example test for Vitest passes'],
       'guests/arm64.long.test.ts': ['the sandbox runtime and the store work in a virtual machine with an arm64 kernel'],
       'guests/cgroup-v2.long.test.ts': [

@@ -125,7 +125,7 @@ function toFault(type: 'fail' | 'hang', options: CallFailure): Fault {
     'times',
     ...(type === 'fail' ? ['code' as const] : []),
   ]);
-  if (!Array.isArray(verbs) || verbs.some((verb) => !allVerbs.includes(verb)))
+  if (!Array.isArray(verbs) || verbs.some((verb: CallVerb) => !allVerbs.includes(verb)))
     problems.push(`verbs: expected a list of ${allVerbs.join(', ')}`);
   if (kind !== undefined && typeof kind.plural !== 'string') problems.push('kind: expected a kind, such as pods');
   if (!(times >= 1)) problems.push('times: expected 1 or more');

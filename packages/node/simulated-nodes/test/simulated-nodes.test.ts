@@ -2,7 +2,7 @@
  * Tests simulated nodes against the in-memory API server with a manual clock: registration, heartbeats, the pod
  * lifecycle and admission.
  */
-import { type Pod, leases, nodes, pods } from '@flotilla/api';
+import { type Pod, isReady, leases, nodes, pods } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { createManualClock } from '@flotilla/base';
 import { startSimulatedNodes } from '@flotilla/simulated-nodes';
@@ -118,3 +118,23 @@ t.test(
     t.equal(await outcomeOf('four'), 'Running');
   },
 );
+
+t.test("a written status stays if a container is not ready, but the node controller's does not", async (t) => {
+  const clock = createManualClock();
+  const client = createMemoryServer({ clock }).client();
+  const simulated = startSimulatedNodes({ client, count: 1, clock });
+  t.teardown(() => simulated.close());
+  const api = client.resource(pods);
+  for (const ready of [false, true]) {
+    const metadata = { namespace: 'default', name: `container-ready-${ready}` };
+    const spec = { nodeName: 'node-0', containers: [{ name: 'a', image: 'a' }] };
+    await api.create({ apiVersion: 'v1', kind: 'Pod', metadata, spec });
+    await clock.advance(10_000);
+    const pod = await api.get(metadata);
+    const containerStatuses = pod.status?.containerStatuses?.map((one) => ({ ...one, ready }));
+    const conditions = [{ type: 'Ready', status: 'False' }];
+    await api.updateStatus({ ...pod, status: { ...pod.status, conditions, containerStatuses } });
+    await clock.advance(10_000);
+    t.equal(isReady(await api.get(metadata)), ready);
+  }
+});

@@ -46,14 +46,8 @@ export function createOperators(host: OperatorHost): Operators {
       proxies.set(key, starting);
       const proxy = await starting;
       const manifests = operatorManifests(operator, { image: name, webhookUrl: proxy.url });
-      await host.apply(
-        ...[leaseNamespace, ...namespaces].map((one) => ({
-          apiVersion: 'v1',
-          kind: 'Namespace',
-          metadata: { name: one },
-        })),
-        ...manifests.filter(({ kind }) => kind !== 'Deployment'),
-      );
+      for (const one of new Set([leaseNamespace, ...namespaces])) await ensureNamespace(host.connection, one);
+      await host.apply(...manifests.filter(({ kind }) => kind !== 'Deployment' && kind !== 'Namespace'));
       const client = await connectAsAccount(host, { namespace: leaseNamespace, name });
       const { ready, ...started } = startReplica(operator, client, proxy);
       const replica: OperatorReplica = { ...started, stop: () => (running.delete(replica), started.stop()) };
@@ -70,6 +64,13 @@ export function createOperators(host: OperatorHost): Operators {
       for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
     },
   };
+}
+
+/** An apply would remove the labels that the test has applied to an existing namespace. */
+async function ensureNamespace(connection: KubeConnection, name: string): Promise<void> {
+  const body = { type: 'application/json', value: { apiVersion: 'v1', kind: 'Namespace', metadata: { name } } };
+  const answer = await connection.send({ method: 'POST', path: '/api/v1/namespaces', body });
+  if (answer.status !== 409) bodyOrThrow(answer);
 }
 
 /** Returns a client of the ServiceAccount, once the authorizer has seen its roles. */

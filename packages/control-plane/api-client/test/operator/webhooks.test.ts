@@ -21,7 +21,7 @@ const operator: ControllerDefinition<ConfigMap> = {
     if (data['throws']) throw new Error('oops');
     return data['boolean'] ? (false as never) : Object.keys(data).map((key) => `${key} is not allowed`);
   },
-  mutate: ({ data: _, ...map }) => ({ ...map, metadata: { ...map.metadata, labels: { 'a/b': 'c' } } }),
+  mutate: (map) => ({ ...map, data: undefined, metadata: { ...map.metadata, labels: { 'a/b': 'c' } } }),
 };
 const map = (data = {}, metadata = {}) => ({
   apiVersion: 'v1',
@@ -121,7 +121,7 @@ t.test('the roles of an operator have only what its kinds need', (t) => {
     operatorManifests({ name: 'maps', kind: configMaps, reconcile: async () => undefined, ...options }, { image: 'i' })
       .flatMap((object) => ('rules' in object ? [object as typeof object & { rules: Record<string, string[]>[] }] : []))
       .flatMap(({ metadata, rules }) =>
-        rules.map(({ apiGroups: _, ...rule }) => `${metadata.namespace ?? '*'} ${Object.values(rule).join(' ')}`),
+        rules.map((rule) => `${metadata.namespace ?? '*'} ${Object.values(rule).slice(1).join(' ')}`),
       );
   t.strictSame(rulesOf({ namespaces: ['a', 'b'], permissions: [{ kind: nodes, verbs: ['get'] }] }), [
     '* nodes get',
