@@ -1,7 +1,6 @@
 /** Builds the manifests that install and run an operator. */
 import type { KubeObject } from '@flotilla/api';
 import { findUnknownOptions } from '@flotilla/base';
-import { formatYaml } from '@flotilla/base/format-yaml';
 import type { ResourceType } from '../client/client.ts';
 import { bundleHolders } from '../webhooks/ca-bundles.ts';
 import {
@@ -76,10 +75,12 @@ export function operatorManifests<T extends KubeObject, Watched extends readonly
 }
 
 /** Writes the result of `operatorManifests` to stdout as YAML. */
-export function printManifests<T extends KubeObject, Watched extends readonly KubeObject[]>(
+export async function printManifests<T extends KubeObject, Watched extends readonly KubeObject[]>(
   operator: ControllerDefinition<T, Watched>,
   options: ManifestOptions,
-): void {
+): Promise<void> {
+  // The YAML library is loaded on demand, because a running operator doesn't need it.
+  const { formatYaml } = await import('@flotilla/base/format-yaml');
   const documents = operatorManifests(operator, options).map((object) => formatYaml(object));
   process.stdout.write(documents.join('---\n'));
 }
