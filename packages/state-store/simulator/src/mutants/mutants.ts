@@ -154,14 +154,14 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'a synced batch of state is trusted to cover unsynced ones',
     file: 'mvcc/dist/persistence/state-writer.js',
-    find: 'await database.batch(changes, { sync: true });\n        pages.settle();\n        this.#durable = head;',
+    find: 'await database.batch(changes, { sync: true });\n    pages.settle();\n    this.#durable = head;',
     replace:
       'const sync = head.index % 4 === 0; await database.batch(changes, { sync }); pages.settle(); if (sync) this.#durable = head;',
   },
   {
     name: 'state is written ahead of the synced log',
     file: 'mvcc/dist/persistence/state-writer.js',
-    find: 'if (batch.index > this.#logSyncedIndex)\n                break;',
+    find: 'if (batch.index > this.#logSyncedIndex) break;',
     replace: '',
     profile: 'one slow disk',
   },
@@ -182,7 +182,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'the witness has one slot',
     file: 'store-server/dist/log/witness.js',
-    find: '(following % 2) * slotStride',
+    find: 'following % 2 * slotStride',
     replace: '0',
     profile: 'restarts',
   },
@@ -201,14 +201,14 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'a renewal is answered without a ReadIndex round',
     file: 'store-server/dist/driver/leases.js',
-    find: '        await reads.confirm();\n        const { lessor, store } = machine;',
-    replace: '        const { lessor, store } = machine;',
+    find: 'await reads.confirm();\n    const { lessor, store } = machine;',
+    replace: 'const { lessor, store } = machine;',
     scenario: 'renewal after a pause',
   },
   {
     name: 'a renewal does not last',
     file: 'mvcc/dist/leases/lessor.js',
-    find: 'expiriesMs.set(id, now + lease.ttlSeconds * 1000);',
+    find: 'expiriesMs.set(id, now + lease.ttlSeconds * 1e3);',
     replace: 'expiriesMs.set(id, now + lease.ttlSeconds * 500);',
   },
   {
@@ -232,7 +232,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'leases never expire',
     file: 'mvcc/dist/leases/lessor.js',
-    find: 'if (expiryMs <= nowMs)\n                    found.push(id);',
+    find: 'if (expiryMs <= nowMs) found.push(id);',
     replace: '',
   },
   {
@@ -252,7 +252,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'a late append cuts off what follows it',
     file: 'raft/dist/log.js',
-    find: 'if (news === -1)\n            return;',
+    find: 'if (news === -1) return;',
     replace:
       'if (news === -1) { const end = prevIndex + entries.length + 1; if (end <= this.lastIndex && end > this.#committed) this.#truncate(end); return; }',
     profile: 'overtaking',
@@ -286,7 +286,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'an acknowledgement does not wait for the batch behind the one under way',
     file: 'raft/dist/raft-member.js',
-    find: 'if (this.#outstanding !== undefined)\n            return write;',
+    find: 'if (this.#outstanding !== void 0) return write;',
     replace: '',
   },
   {
@@ -331,28 +331,28 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'what a follower passed on in an earlier term is appended',
     file: 'store-server/dist/driver/forwarded-proposals.js',
-    find: 'if (term < currentTerm)\n            return false;',
+    find: 'if (term < currentTerm) return false;',
     replace: '',
     scenario: 'proposals of an earlier term',
   },
   {
     name: 'a conf change is appended while another is not applied',
     file: 'raft/dist/membership.js',
-    find: "if (!confChangeFits(member))\n        return 'pending';",
-    replace: "if (member.log.termAt(member.log.committed) !== member.term)\n        return 'pending';",
+    find: 'if (!confChangeFits(member)) return "pending";',
+    replace: "if (member.log.termAt(member.log.committed) !== member.term) return 'pending';",
     needs: 'changing members',
   },
   {
     name: 'a conf change is appended at any time',
     file: 'raft/dist/membership.js',
-    find: "if (!confChangeFits(member))\n        return 'pending';",
+    find: 'if (!confChangeFits(member)) return "pending";',
     replace: '',
     needs: 'changing members',
   },
   {
     name: 'who has not applied a conf change that it knows campaigns',
     file: 'raft/dist/election.js',
-    find: 'return next === undefined || next > log.committed;',
+    find: 'return next === void 0 || next > log.committed;',
     replace: 'return true;',
     needs: 'changing members',
   },
@@ -389,8 +389,8 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'a removed voter of the old half is sent away',
     file: 'store-server/dist/driver/peer-list.js',
-    find: ' || isVoter(raft.config, id))\n            return false;',
-    replace: ')\n            return false;',
+    find: ' || isVoter(raft.config, id)) return false;',
+    replace: ') return false;',
     needs: 'joint configurations',
   },
   {
@@ -439,7 +439,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'a candidate does not wait for those before it',
     file: 'store-server/dist/services/contenders.js',
-    find: 'if (!predecessor)\n            return;',
+    find: 'if (!predecessor) return;',
     replace: 'return;',
     needs: 'elections',
   },
