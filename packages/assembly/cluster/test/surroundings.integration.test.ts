@@ -106,7 +106,7 @@ void t.test(
     const enter = ['/bin/sh', '-c', 'echo "$*"; exit 3', 'sh', '--net'];
     const plan = () => [{ options: { a: 1 }, argv: ['--b'], enter }];
     const catalog = {
-      entries: [{ kind: 'toy', summary: 'a daemon', load: () => Promise.reject(new Error('not here')), plan }],
+      entries: [{ kind: 'toy', isDaemon: true as const, load: () => Promise.reject(new Error('not here')), plan }],
     };
     for (const retriesStart of [false, true]) {
       const spec = {

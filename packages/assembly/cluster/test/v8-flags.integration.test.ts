@@ -66,10 +66,10 @@ t.test(
 );
 
 t.test("a burst of work does not make a kubelet's young generation grow", async (t) => {
-  const component = new URL('../../../node/kubelet/dist/daemon/daemon.js', import.meta.url).href;
+  const component = new URL('../dist/programs/kubelet.js', import.meta.url).href;
   const burst = `
     import { getHeapSpaceStatistics } from 'node:v8';
-    import { kubelet } from '${component}';
+    import { daemon as kubelet } from '${component}';
     const young = () => getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size;
     kubelet.tuneProcess();
     const before = young();
