@@ -184,6 +184,7 @@ void t.test(
     t.ok(runsImages && cgroups?.found && ids?.found && low?.found);
     t.strictSame(findings, {
       'user namespaces': { found: 'a trial pod ran' },
+      tar: { found: 'a trial layer was unpacked' },
       nft: { found: 'rules can be loaded' },
       slirp4netns: { found: 'it starts' },
       ports: { found: 'those of `--config local` are free' },
@@ -281,7 +282,7 @@ void t.test(
       findings['ports'],
       lack(
         'in use: 6443',
-        '`up --config local` does not start, unless it is what uses them. A plain `up` picks free ports.',
+        '`up --config local` does not start. A plain `up` picks free ports.',
         'sudo lsof -nP -sTCP:LISTEN -iTCP:6443    # shows what to stop',
       ),
     );
