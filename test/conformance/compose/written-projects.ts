@@ -126,7 +126,7 @@ secrets: {key: {file: key}}`,
  */
 export const refused: readonly (readonly [Case, RegExp])[] = [
   [one('services:\n  web:\n    image: i\n    enviroment: []'), /yaml:4: services.web.enviroment: .*mean environment\?/],
-  [one('services:\n  web:\n    image: i\n    image: j'), /yaml:4: .*unique/],
+  [one('services:\n  web:\n    image: i\n    image: j'), /yaml:4: key "image" already set in map/],
   [
     one('services:\n  web:\n    image: i\n    ports:\n      - 80\n      - 8o'),
     /yaml:6: services.web.ports\[1]: invalid port/,
@@ -148,7 +148,7 @@ export const refused: readonly (readonly [Case, RegExp])[] = [
   [one('services: {a b: {image: i}}'), /services.a b: a name may contain only/],
   [one('secrets: {key: {}}'), /secrets.key: needs exactly one of file, environment/],
   [one('include: [compose.yaml]'), /yaml:1: include: include cycle/],
-  [one('x-a: &a [*a]'), /aliases expand without bound/],
+  [one('x-a: &a [*a]'), /yaml:1: exceeded max depth/],
   [one(''), /empty compose file/],
   [{ files: { 'compose.yaml': web(''), '.env': 'A=1\nB="open\n' } }, /\.env:2: B: unterminated/],
   [
