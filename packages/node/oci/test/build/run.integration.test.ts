@@ -184,7 +184,8 @@ t.test('a locked RUN cache mount makes other builds wait, and a shared one does 
   await run(line('shared'));
   const stop = new AbortController();
   const [impatient, patient] = [run(line('locked'), { signal: stop.signal }), run(line('private'))];
-  await until(() => clock.pending, { equals: 2 });
+  // Each of the three builds has a timer for its progress, and the two that wait have one for their next try.
+  await until(() => clock.pending, { equals: 3 + 2 });
   stop.abort();
   await t.rejects(impatient, { message: /: interrupted$/ });
   finish?.();
