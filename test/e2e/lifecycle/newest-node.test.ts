@@ -30,7 +30,8 @@ t.test(
   'the flotilla command runs a garbage collection before it exits, so that no compiler thread blocks the exit',
   { skip },
   async (t) => {
-    const { code, stdout } = await runCommand(node, ['--trace-gc', flotillaCommand, '--version']);
+    // The flag `--version` is answered before the program starts, so this runs the command.
+    const { code, stdout } = await runCommand(node, ['--trace-gc', flotillaCommand, 'version']);
     t.equal(code, 0);
     // V8 logs `testing` as the reason for a garbage collection that a script requested.
     t.match(stdout, /Mark-Compact.* testing/);
