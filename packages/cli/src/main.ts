@@ -9,7 +9,7 @@ async function main(argv: readonly string[]): Promise<number> {
   const args = withHelpFlagLast(argv);
   const [name, ...rest] = args;
   const row = findCommand(name);
-  if (row?.loadProgram && (!row.load || rest.length > 0)) return (await row.loadProgram()).main(rest);
+  if (row?.loadProgram && (!row.load || rest.length > 0)) return (await row.loadProgram()).main(rest, row.summary);
   const code = (await row?.restart?.(rest)) ?? (await (await import('./run-program.ts')).runProgram(args));
   if (code === 0 && !row?.savesOwnCodeCache) saveCodeCache();
   return code;

@@ -5,10 +5,10 @@ import { store } from './daemon/daemon.ts';
 
 export const daemon = store;
 
-export const main: Main = async (argv) => {
+export const main: Main = async (argv, summary) => {
   const [name, ...rest] = argv;
   if (name !== 'restore' && name !== 'recover' && name !== 'snapshot' && name !== 'convert') {
-    const code = await daemonMain('store', daemon)(argv);
+    const code = await daemonMain('store', daemon)(argv, summary);
     if (wantsHelp(argv)) process.stdout.write('\nSubcommands: restore, recover, convert, snapshot status\n');
     return code;
   }

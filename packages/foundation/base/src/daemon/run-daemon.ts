@@ -20,10 +20,14 @@ import { optionsFlag, tellSupervisor } from './supervised-process.ts';
 const closeDeadlineMs = 5000;
 
 /** Returns the `main` of a daemon's program. */
-export function daemonMain(name: string, daemon: Daemon): (argv: readonly string[]) => Promise<number> {
-  return (argv) => {
+export function daemonMain(
+  name: string,
+  daemon: Daemon,
+): (argv: readonly string[], summary?: string) => Promise<number> {
+  return (argv, summary) => {
     if (!wantsHelp(argv)) return runDaemon(name, daemon, argv);
-    process.stdout.write(`Usage: flotilla ${name} [flags]\n\n${describeOptions(daemon.flags, daemon.envPrefix)}`);
+    const title = summary === undefined ? `Usage: flotilla ${name} [flags]` : `flotilla ${name}: ${summary}`;
+    process.stdout.write(`${title}\n\n${describeOptions(daemon.flags, daemon.envPrefix)}`);
     return Promise.resolve(0);
   };
 }

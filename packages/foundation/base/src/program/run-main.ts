@@ -2,8 +2,8 @@
 import { explainsItself } from '../errors.ts';
 import { preventExitDeadlock } from './exit-deadlock.ts';
 
-/** Takes the arguments after the program's name, and returns the exit code. */
-export type Main = (argv: readonly string[]) => Promise<number>;
+/** Takes the arguments after the program's name and a summary for its help, and returns the exit code. */
+export type Main = (argv: readonly string[], summary?: string) => Promise<number>;
 
 /** Exits without waiting for the event loop to drain: nothing needs the handles that are still open. */
 export function runMain(main: Main): void {
