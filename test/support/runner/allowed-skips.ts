@@ -472,6 +472,7 @@ export const sampledFiles: readonly string[] = [
   'components/controllers.test.ts',
   'pods/pods.long.test.ts',
   'corruption/corruption.long.test.ts',
+  'differential/registries.test.ts',
   'embedding/installed-package.test.ts',
   'growth/apiserver/cpu-time.long.test.ts',
   'growth/consumers/generated.long.test.ts',
