@@ -59,8 +59,8 @@ const cases: Record<string, { schema: Schema<unknown>; valid: string[]; invalid:
   },
   registries: {
     schema: registriesSchema('.'),
-    valid: ['configs: { a: { tls: {}, auth: { username: b } } }'],
-    invalid: ['mirrors: { a: {} }', 'configs: { a: { auth: { password: 1 } } }'],
+    valid: ['mirrors: { a: {} }', 'configs: { a: { tls: {}, auth: { username: b } } }'],
+    invalid: ['mirrors: { a: { endpoint: 1 } }', 'configs: { a: { auth: { password: 1 } } }'],
   },
 };
 
