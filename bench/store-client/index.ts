@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { programPath } from '#support/programs.js';
 import { withScope } from '#support/scope.js';
-import type { Benchmark } from '../benchmark.ts';
+import type { Benchmark, Row } from '../benchmark.ts';
 import { type MemberCommand, etcd, flotillaStore, startMembers } from '../members.ts';
 import { Samples } from '../samples.ts';
 
@@ -25,7 +25,7 @@ function runOn(store: MemberCommand, [program = '', ...args]: readonly string[])
   });
 }
 
-async function measureCalls(samples: Samples, side: string, scale: number): Promise<void> {
+async function measureCalls(samples: Samples, side: Row['side'], scale: number): Promise<void> {
   const goal = side === 'flotilla' && ({ goal: { of: 'ratio', is: 'at least', bound: 1 } } as const);
   const output = await runOn(flotillaStore(), [process.execPath, scriptPath('workloads'), side, String(scale)]);
   for (const [name, rate] of Object.entries(JSON.parse(output) as Record<string, number>)) {
@@ -33,7 +33,11 @@ async function measureCalls(samples: Samples, side: string, scale: number): Prom
   }
 }
 
-async function measureRecipe(samples: Samples, side: string, args: readonly [string, string, string]): Promise<void> {
+async function measureRecipe(
+  samples: Samples,
+  side: Row['side'],
+  args: readonly [string, string, string],
+): Promise<void> {
   const [recipe, contenders] = args;
   const isOurs = side === 'flotilla';
   const isCompared = comparedRecipes.includes(recipe);
@@ -50,12 +54,13 @@ export const benchmark: Benchmark = {
   async run({ runs, scale = 1, say }) {
     const samples = new Samples();
     for (let round = 0; round < runs; round++) {
-      const sidesWith = (peer: string) => (round % 2 === 0 ? ['flotilla', peer] : [peer, 'flotilla']);
+      const sidesWith = (peer: Row['side']): Row['side'][] =>
+        round % 2 === 0 ? ['flotilla', peer] : [peer, 'flotilla'];
       for (const side of sidesWith('etcd3')) await measureCalls(samples, side, scale);
       for (const recipe of recipes) {
         for (const contenders of ['10', '1000']) {
           const args = [recipe, contenders, String(recipeSeconds * scale)] as const;
-          for (const side of sidesWith('clientv3')) await measureRecipe(samples, side, args);
+          for (const side of sidesWith('etcd')) await measureRecipe(samples, side, args);
         }
         say(`round ${round + 1}: ${recipe}`);
       }
