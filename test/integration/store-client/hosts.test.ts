@@ -64,6 +64,10 @@ t.test('a new connection uses the renewed certificates, or the last usable ones'
     await client.get('key');
   };
   await t.resolves(reconnect({ ...usable, key: readFileSync((await files.make('other', { hosts: [] })).key) }));
-  await t.rejects(reconnect({ ca: usable.ca }), { code: 'ETCD_UNAVAILABLE' }, 'the store refuses the connection without a certificate');
+  await t.rejects(
+    reconnect({ ca: usable.ca }),
+    { code: 'ETCD_UNAVAILABLE' },
+    'the store refuses the connection without a certificate',
+  );
   await t.resolves(reconnect(usable));
 });
