@@ -145,7 +145,7 @@ void t.test(
         await resumed.printed(/the agent is ready/);
         t.match(
           resumed.output(),
-          /config.yaml:3: apiServerFlags can't be used: .*policy.yaml[^]*starts with its previous settings/,
+          /config.yaml:2: apiServerFlags can't be used: .*policy.yaml[^]*starts with its previous settings/,
         );
         t.match(await logIn('bob'), `${issuer}#bob`);
         await eventually('the Node has the problem', async () => {
