@@ -6,7 +6,7 @@ import { type StoreClient, connect } from 'flotilla/store';
 // These three are the same as in tools/programs/recipes/main.go.
 const clientCount = 10;
 const backlog = 1000;
-const warmUpMs = 3000;
+const warmUpMs = 5000;
 
 const [recipe = '', contenders, seconds, endpoint = ''] = process.argv.slice(2);
 const clients = await Promise.all(Array.from({ length: clientCount }, () => connect({ endpoints: [endpoint] })));
@@ -42,13 +42,13 @@ const recipes: Readonly<Record<string, (client: StoreClient, index: number) => P
   },
 };
 
+for (let index = Number(contenders) - 1; index >= 0; index--) {
+  void recipes[recipe]?.(clientOf(index), index);
+  // Members are really processes of their own, and one thread can't renew their leases while a thousand join at once.
+  if (recipe === 'queue' || recipe === 'shards') await clientOf(index).put('pace', '');
+}
 if (recipe === 'queue') {
   await Promise.all(Array.from({ length: backlog }, () => clientOf(0).queue('queue').add('item')));
-}
-for (let index = 0; index < Number(contenders); index++) {
-  void recipes[recipe]?.(clientOf(index), index);
-  // Real contenders are processes of their own, and one thread can't start a thousand at once.
-  await clientOf(index).get('pace');
 }
 await delay(warmUpMs);
 const [before, startMs] = [done, performance.now()];

@@ -21,7 +21,7 @@ import (
 const (
 	clientCount = 10
 	backlog     = 1000
-	warmUp      = 3 * time.Second
+	warmUp      = 5 * time.Second
 )
 
 func must[T any](value T, err error) T {
