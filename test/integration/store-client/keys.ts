@@ -133,6 +133,13 @@ export async function testKeys(t: Test, store: Members): Promise<void> {
     );
   });
 
+  await t.test('an update whose function hangs gives way to the next', async (t) => {
+    const other = await store.connect(t, { timeoutMs: 3000 });
+    const stuck = other.update('stuck', () => new Promise<string>(String));
+    const [next] = await Promise.all([other.update('stuck', () => 'next'), t.rejects(stuck, { code: 'ETCD_TIMEOUT' })]);
+    t.equal(next, 'next');
+  });
+
   await t.test('a range in a transaction shows its own writes, and conflicts with any change within it', async (t) => {
     const keys = client.text('range/');
     const changes = [

@@ -42,15 +42,18 @@ export async function update<T>(
   const own: Update = {
     isWritten: false,
     async apply(attempt) {
+      const limit = connection.clock.every(connection.timeoutMs, giveWay, { unref: true });
       try {
         const transaction = attempt.in(space);
-        // `result` settles first only if the caller has canceled, and a function that hangs must not block the queue then.
+        // `result` settles first only if the update was canceled, and a function that hangs must not block the queue then.
         const value = await Promise.race([result, change(await transaction.get(key))]);
         if (queue.has(own)) transaction.put(key, value);
         own.isWritten = true;
         return () => settle.resolve(value);
       } catch (error) {
         return () => settle.reject(error);
+      } finally {
+        limit.cancel();
       }
     },
     fail(error) {
@@ -58,6 +61,10 @@ export async function update<T>(
       settle.reject(error);
     },
   };
+  function giveWay(): void {
+    if (queue.size > 1)
+      own.fail(storeError('ETCD_TIMEOUT', `an update of "${absolute}" kept others waiting for too long`));
+  }
   queue.add(own);
   const stopListening = onAbort(options.signal, () => {
     const code = own.isWritten ? 'ETCD_UNKNOWN_OUTCOME' : 'ETCD_CANCELLED';

@@ -2,7 +2,7 @@
  * Moves the client away from a member that hangs or is partitioned. A client that only watches would otherwise take the
  * member's silence for an absence of changes. HTTP/2 pings are too slow for this: etcd allows only one in five seconds.
  */
-import type { Clock } from '@flotilla/base';
+import { type Clock, sleep } from '@flotilla/base';
 import { isPassing } from './caller.ts';
 import type { Endpoint, Endpoints } from './endpoints.ts';
 
@@ -25,7 +25,8 @@ export async function probeEndpoints(
     );
 
   for (;;) {
-    await new Promise<void>((resolve) => void clock.after(probePeriodMs, resolve, { unref: true }));
+    // A failover has moments without any connection, in which only this timer keeps the process running.
+    await (endpoints.all.length > 1 ? sleep(clock, probePeriodMs, closed) : idle(clock, probePeriodMs));
     if (closed.aborted) return;
     const { moved } = endpoints;
     const suspect = endpoints.current();
@@ -41,4 +42,9 @@ export async function probeEndpoints(
       endpoints.moveTo(serving[0], `${suspect.name} does not serve`);
     }
   }
+}
+
+/** Waits without keeping the process running. */
+function idle(clock: Clock, delayMs: number): Promise<void> {
+  return new Promise((resolve) => void clock.after(delayMs, resolve, { unref: true }));
 }

@@ -14,10 +14,14 @@ export interface Claim extends CreatedKey {
   readonly item: KeyValue | undefined;
 }
 
-/** Returns the markers of the oldest waiting items. */
-export async function readWaiting(queue: QueueKeys, limit: number, signal: AbortSignal): Promise<readonly KeyValue[]> {
-  const read = () => queue.connection.etcd.kv.range({ ...prefixRange(`${queue.prefix}waiting/`), limit }, { signal });
-  return (await throughOutages(queue.connection, signal, read)).kvs;
+/** Returns the markers of the oldest waiting items, or of the oldest from the key `from` on. */
+export async function readWaiting(
+  { connection, prefix }: QueueKeys,
+  { from, limit }: { readonly from: Uint8Array | undefined; readonly limit: number },
+  signal: AbortSignal,
+): Promise<readonly KeyValue[]> {
+  const request = { ...prefixRange(`${prefix}waiting/`), ...(from && { key: from }), limit };
+  return (await throughOutages(connection, signal, () => connection.etcd.kv.range(request, { signal }))).kvs;
 }
 
 /** Claims those of `markers` that no other member has claimed first. A repeated request finds the same claims. */

@@ -80,7 +80,7 @@ async function handleJob<T>(worker: Worker<T>, { id, attempt, item }: Claim, fen
       ...keys,
       id,
       attempt,
-      value: decodeValue(worker.queue.items, item),
+      value: await Promise.resolve(decodeValue(worker.queue.items, item)),
       token: fence.createRevision,
       get signal() {
         return fence.session.signal;

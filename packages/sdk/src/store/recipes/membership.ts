@@ -49,5 +49,7 @@ export async function runMember(connection: Connection, member: Member): Promise
       return tasks.join();
     }),
   );
-  await roles.join();
+  // Between two sessions, nothing else may be left that keeps the process running.
+  const running = connection.clock.every(60_000, () => undefined);
+  await roles.join().finally(() => running.cancel());
 }

@@ -42,7 +42,8 @@ export async function runShards(
   const owning = (index: number) => (signal: AbortSignal) =>
     lead(connection, { ...options, signal, name: `${prefix}owners/${index}`, value: '' }, async (term) => {
       await work(Object.assign(createLock(connection, term), { index }));
-      if (!term.session.signal.aborted) await once(term.session.signal, 'abort');
+      const ended = term.session.signal;
+      if (!ended.aborted) await once(ended, 'abort');
     });
 
   await runMember(connection, {

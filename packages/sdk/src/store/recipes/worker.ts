@@ -17,6 +17,11 @@ import type { TaskGroup } from './task-group.ts';
 
 /** The most items that a member reads beyond those that it needs. If it still collides, it lines up. */
 const maxSpread = 64;
+/**
+ * Until a compaction, the store must step over the marker of every item that was claimed. So a busy member reads on from
+ * where it was, and looks for older items, such as retries, only this often.
+ */
+const rewindMs = 500;
 
 export async function runWorker<T>(
   queue: QueueKeys<T>,
@@ -50,6 +55,8 @@ class Claimer<T> {
   /** The slots that no job uses. It is negative while a job that needs them all waits for others to end. */
   #free: number;
   #spread = 0;
+  #from: Uint8Array | undefined;
+  #rewindAtMs = 0;
 
   constructor(worker: Worker<T>, options: WorkOptions, tasks: TaskGroup) {
     this.#worker = worker;
@@ -61,7 +68,10 @@ class Claimer<T> {
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const wasWidest = this.#spread === maxSpread;
-      const outcome = await this.#claimSome(signal);
+      const nowMs = this.#worker.queue.connection.clock.monotonicMs();
+      const rewinds = nowMs >= this.#rewindAtMs;
+      if (rewinds) this.#rewindAtMs = nowMs + rewindMs;
+      const outcome = await this.#claimSome(signal, rewinds ? undefined : this.#from);
       await this.#untilFree(1);
       if (outcome === 'drained' || (outcome === 'collided' && wasWidest)) await this.#waitForItems(signal);
       await this.#untilFree(1);
@@ -86,11 +96,12 @@ class Claimer<T> {
   }
 
   /** Returns `drained` if it has tried every waiting item and still has room. */
-  async #claimSome(signal: AbortSignal): Promise<'claimed' | 'collided' | 'drained'> {
+  async #claimSome(signal: AbortSignal, from?: Uint8Array): Promise<'claimed' | 'collided' | 'drained'> {
     const { queue, member, maxAttempts } = this.#worker;
     const wanted = Math.min(this.#free, operationsPerCommit);
     const limit = wanted + this.#spread;
-    const waiting = await readWaiting(queue, limit, signal);
+    const waiting = await readWaiting(queue, { from, limit }, signal);
+    this.#from = waiting[0]?.key ?? this.#from;
     if (waiting.length === 0) return 'drained';
     const start = Math.floor(Math.random() * Math.max(1, waiting.length - wanted + 1));
     const picked = waiting.slice(start, start + wanted);
