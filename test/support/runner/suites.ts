@@ -57,7 +57,7 @@ export function allTestFiles(): readonly string[] {
     .toSorted();
 }
 
-/** What `ONLY=core` stands for: the store, the API server, the scheduler and the controllers, and their foundation. */
+/** `ONLY=core` stands for the store, the API server, the scheduler and the controllers, and their foundation. */
 const coreGroups = ['packages/foundation/', 'packages/state-store/', 'packages/control-plane/'];
 
 /**

@@ -15,7 +15,7 @@ const table = {
   'log-level': logLevelOption,
 } as const satisfies OptionTable;
 
-/** What the program that runs the API server adds to it. */
+/** The additions of the program that runs the API server. */
 export interface ApiServerHost {
   /** The directory with the bundled dashboard. Default: none is served. */
   readonly dashboardDirectory?: string;

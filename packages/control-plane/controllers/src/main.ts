@@ -31,7 +31,7 @@ const table = {
   ...monitoringFlags,
 } as const;
 
-/** What the program that runs the controller manager adds to it. */
+/** The additions of the program that runs the controller manager. */
 export interface ControllersHost {
   /** Moves the directory of a deleted local volume to the trash. Without it, `--local-volume-directory` is refused. */
   readonly trashVolume?: (path: string, record: string) => Promise<void>;

@@ -7,7 +7,7 @@ import { toolEnvironment } from '@flotilla/linux';
 
 const modeFile = '/sys/fs/selinux/enforce';
 
-/** Where SELinux is enforcing, runs the command once as a transient unit. */
+/** Runs the command once as a transient unit if SELinux is enforcing. */
 export function seLinuxProblems(): readonly string[] {
   if (!existsSync(modeFile) || !readFileSync(modeFile, 'utf8').startsWith('1')) return [];
   const unit = ['systemd-run', '--quiet', '--collect', '--property=Type=oneshot'];

@@ -78,7 +78,7 @@ export interface ReconcilerOptions<
   /** A conversion webhook, with a `conversion` for each other version of the kind. */
   readonly convert?: readonly VersionConversion[] | undefined;
   readonly webhooks?: WebhookOptions | undefined;
-  /** What the roles in the operator's manifests must allow beyond `kind`, `owns` and `watches`. */
+  /** The rights that the operator's manifests grant beyond `kind`, `owns` and `watches`. */
   readonly permissions?: readonly Permission[] | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** What the daemons share that are clients of an API server: their flags, their client, and their health and metrics. */
+/** The flags, the client, the health and the metrics of the daemons that are clients of an API server. */
 export {
   clientFlags,
   defaultIdentity,

@@ -1,4 +1,4 @@
-/** What every daemon needs: its options, its life cycle, and its supervision. */
+/** A daemon's options, life cycle and supervision. */
 export {
   type Daemon,
   type DaemonContext,

@@ -14,7 +14,7 @@ interface Index {
   readonly digest: string;
   /** The number of each program's first chunk. */
   readonly programs: Readonly<Record<string, number>>;
-  /** Where each chunk starts, counted from the second line, and where the last one ends. */
+  /** The offset of each chunk, counted from the second line, and the end of the last one. */
   readonly offsets: readonly number[];
 }
 

@@ -1,3 +1,3 @@
-/** What the first file of a program needs. */
+/** The exports for the first file of a program. */
 export { runBundled, saveCodeCache } from './bundle.ts';
 export { type Main, runMain } from './run-main.ts';

@@ -42,7 +42,7 @@ export interface Backend {
   /** True if the Ingress may ask for a protection that we lack. Its routes keep their place, but answer 503. */
   readonly isBlocked: boolean;
   readonly settings: IngressSettings;
-  /** What the pod gets instead of the request's path. */
+  /** The path that the pod gets instead of the request's. */
   readonly rewritten?: ReturnType<typeof expandTarget>;
   /** True if the request must be refused: its path is too costly to match, or would be rewritten to one with `..`. */
   readonly isPathRefused?: true;

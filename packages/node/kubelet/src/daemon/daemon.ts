@@ -51,7 +51,7 @@ import type { NodeRuntime } from '@flotilla/cri';
 
 const table = { ...kubeletOptions, ...clientFlags } as const satisfies OptionTable;
 
-/** What the program that runs the kubelet adds to it: all that depends on the layout of a cluster's state. */
+/** The additions of the program that runs the kubelet: all that depends on the layout of a cluster's state. */
 export interface KubeletHost {
   /** Returns the state directories that must stay hidden even in a hostPath volume. */
   readonly listStatePaths: (clusterStateDirectory: string) => readonly string[];

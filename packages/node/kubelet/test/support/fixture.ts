@@ -1,4 +1,4 @@
-/** The surroundings of a unit test: a manual clock, a temporary directory, recorded Events, and spies. */
+/** The fixture of a unit test: a manual clock, a temporary directory, recorded Events, and spies. */
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';

@@ -1,2 +1,2 @@
-/** What other programs need to know about the process of a store member. */
+/** The facts about a store member's process that other programs need. */
 export { partitionRequest } from './partition.ts';

@@ -5,7 +5,7 @@
 import { type Clock, type Timer, systemClock } from '@flotilla/base';
 
 const lookPeriodMs = 50;
-/** Of a longer time between two looks at the clock, only this much counts. */
+/** The most time that counts between two looks at the clock. */
 const longestGapMs = 2 * lookPeriodMs;
 
 export function startThreadClock(): Clock & Timer {
