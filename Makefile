@@ -51,12 +51,12 @@ API := packages/control-plane/api
 # The script generates several files, and this one last.
 PROTO := $(WIRE)/gen/device-plugin.d.ts
 
-$(PROTO): $(INSTALLED) $(wildcard $(WIRE)/scripts/*) $(shell find proto -name '*.proto')
+$(PROTO): package-lock.json $(wildcard $(WIRE)/scripts/*) $(shell find proto -name '*.proto') | $(INSTALLED)
 	$(WIRE)/scripts/generate.sh
 
 # Generates the tables that describe the fields of Kubernetes' kinds, and their TypeScript types, from the files in
 # facts/.
-$(API)/gen/fields.js: $(INSTALLED) $(wildcard $(API)/scripts/*.js $(API)/facts/*)
+$(API)/gen/fields.js: package-lock.json $(wildcard $(API)/scripts/*.js $(API)/facts/*) | $(INSTALLED)
 	node $(API)/scripts/generate.js
 
 BUNDLE := packages/cli/dist/bundle
