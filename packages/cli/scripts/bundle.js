@@ -6,7 +6,7 @@
  * `--for-up` leaves out what a cluster runs without: the type declarations, the package `flotilla-store`, sbom.cdx.json
  * and LICENSES.txt. The Makefile knows a complete bundle by that last file. `--into DIRECTORY` writes the bundle elsewhere.
  */
-import { copyFileSync, cpSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, cpSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire, isBuiltin } from 'node:module';
 import { basename } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -282,6 +282,11 @@ const built = await Promise.all([
   linkPrograms({ ...options, entryPoints: programs, define: script.define, plugins }, `${outdir}.new/programs.chunks`),
   ...[threads, starters, ...libraries, grpcJs, ...publicFiles, dashboard].map((one) => build(one)),
 ]);
+// Node finds a script's named exports in its text, and takes a library's `exports` for ours if that begins a line.
+for (const name of Object.keys(publicEntries)) {
+  const file = `${outdir}.new/${name}.cjs`;
+  writeFileSync(file, readFileSync(file, 'utf8').replaceAll(/\b(module\d*)[.]\nexports\b/g, '$1.exports'));
+}
 const prebuilds = `${root}node_modules/classic-level/prebuilds`;
 for (const system of levelSystems) {
   cpSync(`${prebuilds}/${system}`, `${outdir}.new/prebuilds/${system}`, { recursive: true });
