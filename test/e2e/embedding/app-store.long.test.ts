@@ -33,7 +33,7 @@ function openShell(t: Test, cwd: string, env: NodeJS.ProcessEnv) {
     await closed;
   });
   // `kill 0` ends only the shell's jobs, because the shell has its own process group.
-  shell.stdin.write(`trap 'kill -9 0' EXIT\nnpx() { "node_modules/.bin/$@"; }\n`);
+  shell.stdin.write(`trap 'kill -9 0' EXIT\nPATH=$PWD/node_modules/.bin:$PATH\n`);
   let output = '';
   for (const stream of [shell.stdout, shell.stderr])
     stream.setEncoding('utf8').on('data', (text: string) => (output += text));
