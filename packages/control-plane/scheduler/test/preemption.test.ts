@@ -1,7 +1,7 @@
 /**
  * Tests preemption: how victims are chosen, and what happens if the cluster changes before the preempting pod is bound.
  */
-import { type Pod, nodes, podDisruptionBudgets, pods } from '@flotilla/api';
+import { type Pod, nodes, notFound, podDisruptionBudgets, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import t, { type Test } from 'tap';
 import { cluster } from './support/cluster.ts';
@@ -126,6 +126,18 @@ t.test(
     t.same([await nominated(), await ending()], ['a', ['on-a']]);
   },
 );
+
+t.test('a preempting pod does not preempt again while the cache still shows a victim that is gone', async (t) => {
+  const { client, run, hold, preempt, nominated, ending } = await twoFullNodes(t);
+  const release = hold(({ verb, ref }) => verb === 'delete' && ref.name === 'on-a');
+  await preempt();
+  release(notFound(pods, 'on-a'));
+  await client.resource(pods).create(pod('on-c', { nodeName: 'c', cpu: '3' }));
+  await client.resource(nodes).create(node('c'));
+  await client.resource(pods).patch(named('urgent'), merge({ metadata: { labels: { try: 'again' } } }));
+  await run(2000);
+  t.same([await nominated(), await ending()], ['a', []]);
+});
 
 t.test('a preempting pod retries preemption after its backoff if evicting the victim failed', async (t) => {
   const { run, hold, preempt, ending } = await twoFullNodes(t);

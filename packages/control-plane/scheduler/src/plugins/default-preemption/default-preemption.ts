@@ -3,7 +3,7 @@
  * nodes where preemption would help, it picks the one where the evictions are least disruptive.
  */
 import { type Pod, podDisruptionBudgets, pods, timestamp, userPriorityMax } from '@flotilla/api';
-import { isConflict, isNotFound } from '@flotilla/api-client';
+import { isConflict, isNotFound, keyOf } from '@flotilla/api-client';
 import { countedReasons } from '../../framework/diagnosis.ts';
 import { priorityOf } from '../../framework/nominations.ts';
 import type { Placement, Plugin, PluginContext, PostFilterResult, UnschedulablePod } from '../../framework/plugin.ts';
@@ -61,18 +61,26 @@ export function defaultPreemption(
     Math.max(Math.trunc((nodes * minCandidateNodesPercentage) / 100), minCandidateNodesAbsolute);
 
   /**
-   * The UIDs of the victims whose eviction requests are in flight. The node table does not show these pods as
-   * terminating yet.
+   * The victims, by UID, that the cache does not show as terminating or gone yet. The cache can lag behind the answer to
+   * a deletion, and a preemptor that is retried meanwhile would give up its node and evict other pods.
    */
-  const evicting = new Set<string | undefined>();
+  const evicting = new Map<string | undefined, Pod>();
   const isEnding = (victim: Pod): boolean => isPreempted(victim) || evicting.has(victim.metadata.uid);
+  const forgetSeenEvictions = (): void => {
+    for (const [uid, victim] of evicting) {
+      const cached = context.cache(pods).get(keyOf(victim));
+      if (!cached || cached.metadata.uid !== uid || isPreempted(cached)) evicting.delete(uid);
+    }
+  };
   const end = async (victim: Pod, preemptor: Placement, signal: AbortSignal): Promise<void> => {
-    evicting.add(victim.metadata.uid);
+    evicting.set(victim.metadata.uid, victim);
     try {
       await evict(victim, preemptor, context, signal);
-    } finally {
+    } catch (error) {
       evicting.delete(victim.metadata.uid);
+      throw error;
     }
+    forgetSeenEvictions();
   };
 
   /**
