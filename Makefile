@@ -13,7 +13,7 @@ unexport CDPATH
 .DEFAULT_GOAL := help
 .PHONY: help up down build check test test-all test-long tools mutation sim chaos chaos-cluster differential bench docs release clean
 # These are steps of the targets above.
-.PHONY: generated runnable testable bundle other-nodes prepare
+.PHONY: generated runnable testable bundle other-nodes earlier-builds prepare
 
 help: ## print this list; the values in parentheses are example settings, and not always the defaults
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -143,7 +143,10 @@ else
 	@$(RUN) short
 endif
 
-test-all: build ## run every test at its small size; takes about an hour (ONLY=test/e2e/compose)
+earlier-builds: build
+	@node dist-test/integration/upgrade/build-earlier.js
+
+test-all: $(if $(ONLY),build,earlier-builds) ## run every test at its small size; takes about an hour (ONLY=test/e2e/compose)
 	@$(MAKE) --silent other-nodes || echo 'make: the tests on other releases of Node are skipped'
 	@$(RUN) all
 
@@ -151,7 +154,7 @@ mutation: build ## insert random bugs into a package, and count how many its tes
 	@node dist-tools/mutation/main.js
 
 # The test runner first builds the Go and Java programs that the selected test files need.
-test-long: $(if $(ONLY),build,tools) other-nodes ## run all tests at full size with a fresh seed; takes hours, and resumes an interrupted run (BUDGET=2h, or ONLY=test/chaos SEED=42)
+test-long: $(if $(ONLY),build,tools earlier-builds) other-nodes ## run all tests at full size with a fresh seed; takes hours, and resumes an interrupted run (BUDGET=2h, or ONLY=test/chaos SEED=42)
 	@$(RUN) full
 
 tools: build ## install kubectl, helm, docker-compose, the real Kubernetes (with micromamba) and client libraries for tests

@@ -34,8 +34,8 @@ export async function prepareBuilds(t: Teardown, commit: FormatCommit): Promise<
   return { earlier: buildCommit(commit), current: join(directory, 'node_modules/flotilla') };
 }
 
-/** Builds a commit once, which takes a few minutes, and keeps its package beside the test tools. */
-function buildCommit(commit: string): string {
+/** Builds a commit once, and keeps its package beside the test tools. `make earlier-builds` does so with a network. */
+export function buildCommit(commit: string): string {
   const builds = join(programsDirectory, '../builds');
   const target = join(builds, commit);
   if (existsSync(target)) return target;
