@@ -39,8 +39,10 @@ export async function runProgram(args: readonly string[]): Promise<number> {
   return Promise.race([flushed, once(interrupts.signal, 'abort').then(() => 130)]);
 }
 
-function untilFlushed(stream: NodeJS.WriteStream): Promise<void> {
-  return new Promise((resolve) => (stream.writableLength === 0 ? resolve() : stream.write('', () => resolve())));
+async function untilFlushed(stream: NodeJS.WriteStream): Promise<void> {
+  if (stream.writableLength > 0) await new Promise((resolve) => void stream.write('', resolve));
+  // A write that has failed, as on a full disk, emits its error in a later tick.
+  await new Promise((resolve) => void setImmediate(resolve));
 }
 
 /**

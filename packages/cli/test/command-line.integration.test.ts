@@ -4,6 +4,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
@@ -111,6 +112,12 @@ void t.test(
     t.end();
   },
 );
+
+void t.test('flotilla fails if its output does not fit on the disk', needs('bash'), (t) => {
+  if (existsSync('/dev/full'))
+    t.match(bash('flotilla example 2>&1 >/dev/full; echo "exit $?"'), /no space left.*\nexit 1\n$/);
+  t.end();
+});
 
 void t.test('flotilla exits with 0 if the reader of its output closes the pipe early', needs('bash'), (t) => {
   t.equal(bash('flotilla example | true; echo "exit ${PIPESTATUS[0]}"'), 'exit 0\n');
