@@ -39,6 +39,10 @@ export interface YamlDocument {
 
 const tooLarge = 'the document is too large after its aliases are expanded';
 
+/** Files that were joined with `cat` have a byte order mark at the start of each part. This one starts no document. */
+const strayByteOrderMark =
+  /\uFEFF(?<=\n\uFEFF)(?<!(?:^|(?:^|\n)\uFEFF?---.*\r?\n)(?:[ \t]*(?:#.*)?\r?\n)*\uFEFF)(?!(?:[ \t]*(?:#.*)?\r?\n)*(?:---|[{%]|$))/;
+
 const failAtLine = (reason: string, { line }: YamlPosition): Error => new Error(`line ${line}: ${reason}`);
 
 /** Parses a stream of YAML documents, or JSON objects in a row. */
@@ -55,7 +59,11 @@ export function parseYamlStream(text: string, options: YamlOptions = {}): readon
   const limits = { maxTotalMergeKeys: Math.max(text.length, 1e6) } as LoadOptions;
   const loadOptions = { ...limits, schema: createSchema(options), json: options.allowsRepeatedKeys ?? false, listener };
   try {
-    // Files that were joined with `cat` have a byte order mark at the start of each part.
+    const stray = strayByteOrderMark.exec(text);
+    if (stray) {
+      line = text.slice(0, stray.index).split('\n').length;
+      throw new RangeError('a byte order mark is inside a document: put a line with --- between joined files');
+    }
     for (const part of splitJsonStream(text.replace(/^\uFEFF/gm, ''))) {
       for (const value of loadAll(part, null, loadOptions)) {
         line = index.documentLines[documents.length] ?? line;
@@ -126,6 +134,7 @@ function decodeBinary(base64: string): string {
 /** The library's own message quotes the surrounding lines, which may hold a password. */
 function describeError({ reason, mark }: YAMLException): string {
   if (reason.startsWith('cannot merge')) return '<< takes a mapping or a list of mappings';
+  if (reason === 'expected valid JSON character') return 'a quoted string has a control character: write it as \\xNN';
   if (reason !== 'duplicated mapping key') return reason;
   const [, key] = /^["']?([\w./-]+)["']? *:/.exec(mark.buffer.slice(mark.position)) ?? [];
   return key === undefined ? reason : `key "${key}" already set in map`;

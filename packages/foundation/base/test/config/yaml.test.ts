@@ -35,6 +35,8 @@ t.test('a stream may have JSON objects in a row, and byte order marks between it
     [{ a: 1 }, 1],
     [{ b: 2 }, 3],
   ]);
+  t.throws(() => read('a: 1\n\uFEFFb: 2\n'), { message: /^line 2: a byte order mark .* ---/ });
+  t.throws(() => read('a: "\x1b"'), { message: /^line 1: .*control character/ });
   t.throws(() => read('{"a": 1}\n{"a": [1,\n"b": }'), { message: /^line 3: / });
 });
 
