@@ -154,7 +154,7 @@ function readSources({ context, dockerfile: path = join(context, 'Dockerfile'), 
     readBuildFile(`${path}.dockerignore`, context) ?? readBuildFile(join(context, '.dockerignore'), context);
   return {
     dockerfile: parseDockerfile(text, relative('', path).startsWith('..') ? path : relative('', path)),
-    context: openContext(context, parseIgnoreRules([...(ignored?.split('\n') ?? []), ...clusterState])),
+    context: openContext(context, parseIgnoreRules([...(ignored?.split(/[\r\n]/) ?? []), ...clusterState])),
   };
 }
 

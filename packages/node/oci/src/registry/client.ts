@@ -259,7 +259,7 @@ function hasContent({ statusCode }: Response): boolean {
 
 async function refusalOf(response: Response, { name }: RegistryRequest): Promise<OperatingError> {
   const reason = [401, 403].includes(response.statusCode)
-    ? 'push access denied: log in with `docker login`, or give a credential with --registries'
+    ? 'push access denied: the credential is missing or was rejected; run `docker login`, or give one with --registries'
     : `the registry responded with status ${response.statusCode}`;
   return new OperatingError(
     'IMAGE_PUSH_FAILED',

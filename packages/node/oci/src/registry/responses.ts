@@ -53,7 +53,7 @@ export function describeStatus(statusCode: number, { hasCredential }: { readonly
     return 'too many requests: the rate limit of the registry was reached; log in, or try again later';
   if (statusCode !== 401 && statusCode !== 403) return `the registry responded with status ${statusCode}`;
   if (!hasCredential)
-    return 'pull access denied, repository does not exist or may require authorization: add an image pull secret for it';
+    return 'pull access denied, repository does not exist or may require authorization: give the pod an image pull secret, or run `docker login` for a command';
   return statusCode === 401
     ? 'pull access denied: the credential was rejected, or the repository does not exist'
     : 'pull access denied: the credential lacks permission';

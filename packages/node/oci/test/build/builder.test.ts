@@ -115,7 +115,7 @@ COPY --chmod=+x go.mod /executable
 COPY --chmod=u=rwX,go=rX private /opened
 COPY --chmod=770 private /new/shared
 COPY --parents **/main.go /go/`,
-          '.dockerignore': '**\n!**/*.go\n!go.mod\n!private\n!linked\n!a.tar',
+          '.dockerignore': '**\r!**/*.go\n!go.mod\n!private\n!linked\n!a.tar',
           'a.tar': await packTar([{ name: 'packed', text: '', mode: 0o644 }]),
           'go.mod': { text: '', mode: 0o640 },
           'private/dir/key': { text: '', mode: 0o600 },

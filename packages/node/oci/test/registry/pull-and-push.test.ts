@@ -158,7 +158,7 @@ t.test('a pull explains each error status of a registry, and retries only the tr
   const cases: readonly (readonly [number, string, number])[] = [
     [
       401,
-      'pull access denied, repository does not exist or may require authorization: add an image pull secret for it',
+      'pull access denied, repository does not exist or may require authorization: give the pod an image pull secret, or run `docker login` for a command',
       1,
     ],
     [412, 'the registry responded with status 412', 2],
@@ -377,7 +377,8 @@ t.test('a push compresses uncompressed layers, and uploads only the blobs that t
 
 t.test('a push that the registry rejects fails with an error that gives the reason', async (t) => {
   const bench = await openBench(t, []);
-  const denied = 'push access denied: log in with `docker login`, or give a credential with --registries';
+  const denied =
+    'push access denied: the credential is missing or was rejected; run `docker login`, or give one with --registries';
   const cases = [
     [401, '', denied],
     [403, '', denied],
