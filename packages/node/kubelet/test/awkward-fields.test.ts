@@ -5,8 +5,16 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { dockerAnnotation, endpointSlices, networkPolicies, pods, services } from '@flotilla/api';
-import { createMemoryServer } from '@flotilla/api-client';
+import {
+  ApiError,
+  type KubeObject,
+  dockerAnnotation,
+  endpointSlices,
+  networkPolicies,
+  pods,
+  services,
+} from '@flotilla/api';
+import { type ResourceType, createMemoryServer } from '@flotilla/api-client';
 import { formatResolverFile } from '@flotilla/base';
 import { compilePolicies, policyRuleset, serviceRuleset, serviceTable } from '@flotilla/proxy';
 import t from 'tap';
@@ -69,20 +77,22 @@ const sample = {
 function* variantsOf<T>(value: T, suffix: string): Generator<T> {
   if (typeof value === 'string') yield (value + suffix) as T;
   if (typeof value !== 'object' || value === null) return;
-  for (const [key, child] of Object.entries(value)) {
+  for (const [key, child] of Object.entries(value) as [string, unknown][]) {
     for (const variant of variantsOf(child, suffix)) yield Object.assign(structuredClone(value), { [key]: variant });
   }
 }
 
 /** The API refuses an invalid field, and the kubelet an invalid annotation. */
-function ignoreRefusal(error): undefined {
-  if (![400, 422].includes(error.status?.code) && !error.message.includes('invalid option')) throw error;
+function ignoreRefusal(error: Error): undefined {
+  const isInvalid = error instanceof ApiError && [400, 422].includes(error.status.code);
+  if (!isInvalid && !error.message.includes('invalid option')) throw error;
 }
 
 async function store({ docker, pod, service, slice, policy }: typeof sample) {
   const client = createMemoryServer().client();
-  const create = async (kind, { status, ...object }) => {
-    const created = await client.resource(kind).create(object);
+  const create = async <T extends KubeObject>(kind: ResourceType<T>, given: object): Promise<T> => {
+    const { status, ...object } = given as T & { status?: object };
+    const created = await client.resource(kind).create(object as T);
     return status ? await client.resource(kind).updateStatus({ ...created, status }) : created;
   };
   const annotations = { [dockerAnnotation]: JSON.stringify(docker) };
@@ -97,7 +107,7 @@ async function store({ docker, pod, service, slice, policy }: typeof sample) {
 const podsDirectory = mkdtempSync(join(tmpdir(), 'flotilla-awkward-'));
 t.teardown(() => rmSync(podsDirectory, { recursive: true }));
 
-async function render({ pod, service, slice, policy }) {
+async function render({ pod, service, slice, policy }: Awaited<ReturnType<typeof store>>) {
   const routes = serviceTable({
     services: [service],
     slices: [slice],
