@@ -19,7 +19,9 @@ void t.test(
       await t.rejects(restore(argv), { code, message: /^name the snapshot first/ });
     for (const flag of ['--bump-revision=1', '--mark-compacted'])
       await t.rejects(restore(['file-', flag]), { code, message: /go together/ });
-    for (const argv of [['save', 'file'], ['status'], ['status', '-w']])
+    for (const verb of ['save', 'restore'])
+      await t.rejects(snapshot([verb, 'file']), { code, message: /etcdctl snapshot save.*flotilla store restore/ });
+    for (const argv of [['status'], ['status', '-w']])
       await t.rejects(snapshot(argv), { code, message: /^name the snapshot: / });
     for (const words of ['file --write-out=xml', 'file -w xml', '-w xml file', '-w=xml file', 'file -wxml'])
       await t.rejects(snapshot(['status', ...words.split(' ')]), { message: /"xml" is not simple, json or table$/ });

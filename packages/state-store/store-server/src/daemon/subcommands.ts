@@ -146,6 +146,10 @@ export async function snapshot(argv: readonly string[]): Promise<string> {
   const [verb, ...flags] = argv.map((word) => word.replace(/^-w$/, '--write-out').replace(/^-w=?/, '--write-out='));
   const fileIndex = flags.findIndex((word, i) => !word.startsWith('-') && flags[i - 1] !== '--write-out');
   const file = flags[fileIndex];
+  if (verb === 'save' || verb === 'restore') {
+    const remedy = 'save one with `etcdctl snapshot save FILE`, and restore one with `flotilla store restore FILE`';
+    throw new OperatingError('INVALID_OPTIONS', `this command only shows the status of a snapshot: ${remedy}`);
+  }
   if (verb !== 'status' || file === undefined) {
     throw new OperatingError(
       'INVALID_OPTIONS',
