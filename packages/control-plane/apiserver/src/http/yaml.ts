@@ -8,9 +8,20 @@ import type { YamlPosition } from '@flotilla/base/parse-yaml';
  * @throws ApiError BadRequest if the text is not valid YAML, or cannot be represented as JSON within the limit.
  */
 export async function jsonOfYaml(text: string, maxLength: number): Promise<string> {
-  if (/^\s*(?:\{\s*["}]|$)/u.test(text)) return text;
+  if (text.trim() === '' || isJsonObject(text)) return text;
   const { parseYaml } = await import('@flotilla/base/parse-yaml');
   return JSON.stringify(parseYaml(text, { fail, maxLength, maxDepth: jsonMaxDepth }).value);
+}
+
+/** The start of a text does not decide this, because YAML's flow style also allows trailing commas and comments. */
+function isJsonObject(text: string): boolean {
+  if (!/^\s*\{\s*["}]/u.test(text)) return false;
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /**
