@@ -50,7 +50,7 @@ const tablePoller: Reader<Table> = {
     show(await getJson(path, signal, 'application/json;as=Table;g=meta.k8s.io;v=v1')),
 };
 
-/** Returns the items of a list, and fills in their kind and apiVersion, which an aggregated API server may omit. */
+/** Returns the items of a list, and fills in their kind and apiVersion, which the items of built-in kinds lack. */
 function itemsOf({ apiVersion, kind, items }: KubeList<KubeObject>): readonly KubeObject[] {
   return items.map((item) => (item.kind ? item : { ...item, apiVersion, kind: kind.replace(/List$/, '') }));
 }

@@ -133,7 +133,7 @@ async function evict(pod: Pod): Promise<string | undefined> {
     deleteOptions: { preconditions: { uid } },
   };
   try {
-    await send('POST', `${pathTo(pod)}/eviction`, eviction);
+    await send('POST', `${pathTo({ ...pod, apiVersion: 'v1', kind: 'Pod' })}/eviction`, eviction);
     return undefined;
   } catch (error) {
     if (!(error instanceof Rejection) || ![404, 409, 429].includes(error.code)) throw error;

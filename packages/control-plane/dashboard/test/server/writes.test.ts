@@ -164,8 +164,9 @@ void t.test(
       [pod('newcomer')],
     ];
     const refusals = [refusal(429, 'The budget needs 1 pod.'), refusal(404, 'not found'), refusal(409, 'other uid')];
+    const nextItems = () => lists.shift()?.map(({ apiVersion: _apiVersion, kind: _kind, ...item }) => item);
     const browser = openBrowser(t, ({ method }) =>
-      method === 'POST' ? (refusals.shift() ?? {}) : { items: method === 'GET' && lists.shift() },
+      method === 'POST' ? (refusals.shift() ?? {}) : { items: method === 'GET' && nextItems() },
     );
     const reports: string[] = [];
     const drained = drainNode(node, {
