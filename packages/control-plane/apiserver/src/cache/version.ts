@@ -22,8 +22,8 @@ export interface Version {
   /** The API version of `bytes`. */
   readonly apiVersion: string;
   /**
-   * The object's JSON, including its resourceVersion. A packed (delta-compressed) version rebuilds these bytes on every
-   * access.
+   * The object's JSON, including its resourceVersion. It begins with `apiVersion` and `kind`, so that a list can cut
+   * them off. A packed (delta-compressed) version rebuilds these bytes on every access.
    */
   readonly bytes: Buffer;
   readonly labels: Readonly<Record<string, string>>;
@@ -167,7 +167,9 @@ export function translatedVersion(resource: Resource, version: Version, object: 
 }
 
 function contentOf(resource: Resource, object: KubeObject): Omit<Version, 'key' | 'revision'> {
-  return { ...selectedOf(resource, object), bytes: ownBytes(objectJson(object)) };
+  const { apiVersion, kind, ...rest } = object;
+  const ordered = { apiVersion, kind, ...rest };
+  return { ...selectedOf(resource, object), bytes: ownBytes(objectJson(ordered)) };
 }
 
 function selectedOf(resource: Resource, object: KubeObject): Pick<Version, 'apiVersion' | 'labels' | 'fields'> {

@@ -2,7 +2,7 @@
  * Encodes a list in the negotiated shape and format. The objects are parsed, converted and encoded one group at a time,
  * so the cost of a step doesn't depend on the length of the list.
  */
-import { type ListMeta, encodeProtobufItems, frameProtobufItems } from '@flotilla/api';
+import { type Kind, type ListMeta, encodeProtobufItems, frameProtobufItems, objectJson } from '@flotilla/api';
 import { sizeOfVersion } from '../cache/packed-version.ts';
 import type { Version } from '../cache/version.ts';
 import type { ListResult } from '../registry/list.ts';
@@ -81,15 +81,38 @@ function jsonList(rendering: Rendering, { versions, metadata }: Listed): Body {
   const bytes = totalSize(versions);
   if (versions.length === 0) return [start, listEnd];
   if (bytes < stepBytes) return [...parts()];
-  const isAsStored = shape === 'object' && versions.every(({ apiVersion }) => apiVersion === kind.apiVersion);
+  const isAsStored =
+    shape === 'object' && hasTypedItems(kind) && versions.every(({ apiVersion }) => apiVersion === kind.apiVersion);
   return { parts, size: isAsStored ? start.length + bytes + versions.length - 1 + listEnd.length : undefined };
 }
 
 /** Returns the JSON of the items or rows, with commas between them. Objects that need no conversion are not parsed. */
 function jsonItems(rendering: Rendering, versions: readonly Version[]): readonly Buffer[] {
   const { kind, shape } = rendering;
+  if (shape === 'object' && !hasTypedItems(kind)) return untypedItems(kind, versions);
   if (shape === 'object') return versions.flatMap((version) => [comma, bytesIn(kind, version)]).slice(1);
   const objects = versions.map((version) => objectIn(kind, version));
   const items = shape === 'table' ? table(rendering, objects, {}, false).rows : objects.map(metadataOnly);
   return [Buffer.from(JSON.stringify(items)).subarray(1, -1)];
+}
+
+/** Returns true for a custom resource. The list items of a built-in kind have no `apiVersion` and `kind`. */
+function hasTypedItems({ conversion }: Kind): boolean {
+  return conversion !== undefined;
+}
+
+const firstItemStart = Buffer.from('{');
+const laterItemStart = Buffer.from(',{');
+
+/** Cuts `apiVersion` and `kind` off each object's JSON. Only an object in another API version is parsed. */
+function untypedItems(kind: Kind, versions: readonly Version[]): readonly Buffer[] {
+  const type = { apiVersion: kind.apiVersion, kind: kind.kind };
+  const head = Buffer.from(`${JSON.stringify(type).slice(0, -1)},`);
+  return versions.flatMap((version, index) => {
+    const { bytes } = version;
+    const typed = head.equals(bytes.subarray(0, head.length))
+      ? bytes
+      : Buffer.from(objectJson(Object.assign({ ...type }, objectIn(kind, version), type)));
+    return [index === 0 ? firstItemStart : laterItemStart, typed.subarray(head.length)];
+  });
 }

@@ -4,6 +4,7 @@ import {
   type Kind,
   type KubeObject,
   type ListMeta,
+  type Table,
   servedColumns,
   buildTable,
 } from '@flotilla/api';
@@ -80,15 +81,19 @@ export function bookmarkObject(
 ): Typed {
   const { kind, shape } = rendering;
   const resourceVersion = String(revision);
-  if (shape === 'table') return table(rendering, [], { resourceVersion }, isFirst);
   const metadata = {
     resourceVersion,
     creationTimestamp: null,
     ...(initialEventsEnd && { annotations: { 'k8s.io/initial-events-end': 'true' } }),
   };
-  const type = shape === 'metadata' ? { kind: 'PartialObjectMetadata', apiVersion: 'meta.k8s.io/v1' } : kind;
+  const type = shape === 'object' ? kind : { kind: 'PartialObjectMetadata', apiVersion: 'meta.k8s.io/v1' };
   const object = { kind: type.kind, apiVersion: type.apiVersion, metadata };
-  return object;
+  if (shape !== 'table') return object;
+  // A Table has no annotations, so a row without values carries the annotation, whatever `includeObject` says.
+  const cells = servedColumns(kind, rendering.subresource).map(() => null);
+  const rows = initialEventsEnd ? [{ cells, object }] : [];
+  const bookmark: Table = { ...table(rendering, [], { resourceVersion }, isFirst), rows };
+  return bookmark;
 }
 
 function shaped(rendering: Rendering, object: KubeObject, metadata: ListMeta, withDefinitions: boolean): Typed {
@@ -111,7 +116,7 @@ export function table(
   objects: readonly KubeObject[],
   metadata: ListMeta,
   withDefinitions: boolean,
-): ReturnType<typeof buildTable> {
+): Table {
   const columns = servedColumns(kind, subresource);
   return buildTable({ columns }, objects, { metadata, includeObject, nowMs: nowMs(), withDefinitions });
 }

@@ -62,6 +62,17 @@ t.test('the first list of a kind loads the watch cache in slices', async (t) => 
   t.strictSame(namesIn(json.items), names);
 });
 
+t.test('a JSON list parses no cached object, whatever the order of its fields', async (t) => {
+  await client.create(events, {
+    metadata: { name: 'untyped', annotations: { [mark]: '' } },
+    involvedObject: { namespace: 'default' },
+  });
+  t.teardown(() => client.remove(`${events}/untyped`));
+  await client.get(events);
+  const { result, total } = await countParses(mark, () => read(events, 'application/yaml'));
+  t.same([result.text.includes('"untyped"'), total], [true, 0]);
+});
+
 for (const path of [events, converted]) {
   t.test(`a protobuf list of ${path} is encoded in slices, to the same bytes as in one piece`, async (t) => {
     const { bytes } = await inSlices(t, () => read(path, protobuf));
@@ -84,11 +95,14 @@ t.test('a Table is encoded in slices, and compressed as it is sent', async (t) =
 t.test('a list in another version is converted in slices, for JSON, YAML and gRPC', async (t) => {
   const { json, text } = await inSlices(t, () => client.get(converted));
   t.strictSame(namesIn(json.items), names);
-  t.match(json.items[0], { apiVersion: 'events.k8s.io/v1', regarding: { name: 'web' } });
+  t.match(json, { apiVersion: 'events.k8s.io/v1', items: [{ regarding: { name: 'web' } }] });
   t.ok((await inSlices(t, () => read(converted, 'application/yaml'))).text === text);
   const ref = { group: 'events.k8s.io', version: 'v1', resource: 'events', namespace: 'default' };
   const { items, resource_version } = await inSlices(t, () => grpc.resources.List({ ref }));
-  t.strictSame(items.map(parseJson), json.items);
+  t.strictSame(
+    items.map(parseJson),
+    json.items.map((item) => ({ ...item, apiVersion: 'events.k8s.io/v1', kind: 'Event' })),
+  );
   t.equal(resource_version, json.metadata.resourceVersion);
 });
 

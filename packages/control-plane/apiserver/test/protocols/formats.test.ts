@@ -4,6 +4,7 @@ import { gunzipSync } from 'node:zlib';
 import { decodeProtobuf, encodeProtobuf } from '@flotilla/api';
 import t from 'tap';
 import { startCluster } from '../support/cluster.ts';
+import { definition, definitions, untilCondition } from '../support/definitions.ts';
 import { configMap, configMaps, deployment, deployments, pod, pods } from '../support/objects.ts';
 
 const cluster = await startCluster();
@@ -192,7 +193,7 @@ t.test(
       conflict: await client.create(configMaps, configMap('line')),
       get: await client.get(small),
       'large get': await client.get(large),
-      list: await client.get(configMaps),
+      list: await client.get(`${configMaps}?fieldSelector=metadata.name%3Dline`),
       table: await client.send(small, accept('application/json;as=Table;g=meta.k8s.io;v=v1')),
       delete: await client.remove(small),
       groups: await client.get('/apis'),
@@ -245,4 +246,31 @@ t.test('a review is not available as a Table', async (t) => {
     });
   t.equal((await review(table)).code, 406);
   t.has((await review(`${table},application/json`)).json, { kind: 'SelfSubjectReview' });
+});
+
+t.test('a body that begins like JSON may use the rest of YAML, such as trailing commas and comments', async (t) => {
+  const type = 'application/apply-patch+yaml';
+  const head = '{\n\t"apiVersion": "v1",\n\t"kind": "ConfigMap",\n\t"metadata": {"name": "loose"},\n';
+  const apply = async (rest: string) =>
+    (await client.patch(`${configMaps}/loose?fieldManager=a`, head + rest, type)).json;
+  t.same((await apply('\t"data": {\n\t\t"a": "comma",\n\t},\n\t}')).data, { a: 'comma' });
+  t.same((await apply('\tdata: {a: plain} # A comment\n}')).data, { a: 'plain' });
+  t.match(await apply('\t"data": {'), { code: 400, message: /^error decoding YAML: line 5/u });
+});
+
+t.test('the items of a JSON list have an apiVersion and a kind only if they are custom resources', async (t) => {
+  const fieldsOfItem = async (path: string) => Object.keys((await client.get(path)).json.items[0] ?? {}).toSorted();
+  await client.create(configMaps, configMap('item', { a: '1' }));
+  t.same(await fieldsOfItem(`${configMaps}?fieldSelector=metadata.name%3Ditem`), ['data', 'metadata']);
+
+  const autoscalers = (version: string) => `/apis/autoscaling/${version}/namespaces/default/horizontalpodautoscalers`;
+  const spec = { maxReplicas: 2, scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' } };
+  await client.create(autoscalers('v2'), { metadata: { name: 'item' }, spec });
+  for (const version of ['v1', 'v2']) t.same(await fieldsOfItem(autoscalers(version)), ['metadata', 'spec', 'status']);
+
+  const widgets = '/apis/example.com/v1/namespaces/default/widgets';
+  await client.create(definitions, definition('widgets'));
+  await untilCondition(client, 'widgets.example.com', 'Established');
+  await client.create(widgets, { metadata: { name: 'item' }, spec: { size: 1 } });
+  t.same(await fieldsOfItem(widgets), ['apiVersion', 'kind', 'metadata', 'spec']);
 });

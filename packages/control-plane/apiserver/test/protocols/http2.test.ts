@@ -66,13 +66,14 @@ t.test('request and response bodies larger than the HTTP/2 flow control window a
   const value = 'x'.repeat(900_000);
   const names = Array.from({ length: 12 }, (_, i) => `large-${i}`);
   for (const name of names) t.equal((await send(client, configMaps, 'POST', configMap(name, { value }))).code, 201);
-  const { code, headers, text } = await send(client, configMaps);
+  const { code, text } = await send(client, configMaps);
   t.equal(code, 200);
-  t.equal(headers['content-length'], String(Buffer.byteLength(text)));
   const items = parseJson(text)['items'] as Json[];
   t.equal(items.filter(({ data }) => (data as Record<string, string> | undefined)?.['value'] === value).length, 12);
-  const head = await send(client, configMaps, 'HEAD');
-  t.match(head, { code: 200, headers: { 'content-length': headers['content-length'] }, text: /^$/ });
+  const one = await send(client, `${configMaps}/large-0`);
+  t.equal(one.headers['content-length'], String(Buffer.byteLength(one.text)));
+  const head = await send(client, `${configMaps}/large-0`, 'HEAD');
+  t.match(head, { code: 200, headers: { 'content-length': one.headers['content-length'] }, text: /^$/ });
 });
 
 t.test('a HEAD request for a watch over HTTP/2 ends cleanly without a body', async (t) => {

@@ -116,6 +116,21 @@ t.test('a streaming list ends its initial events with a bookmark', async (t) => 
   t.equal((await client.get(`${configMaps}?sendInitialEvents=true`)).code, 422);
 });
 
+t.test('a streaming list of Tables ends with a bookmark whose only row has the annotation', async (t) => {
+  const query = 'watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true';
+  const headers = { accept: 'application/json;as=Table;v=v1;g=meta.k8s.io' };
+  for (const include of ['Metadata', 'None']) {
+    const path = `${configMaps}?${query}&fieldSelector=metadata.name%3Dbefore&includeObject=${include}`;
+    const stream = client.watch(path, { headers });
+    t.equal((await stream.next()).type, 'ADDED');
+    const { type, object } = await stream.next();
+    stream.stop();
+    const metadata = { annotations: { 'k8s.io/initial-events-end': 'true' } };
+    t.same([type, object.rows.length, object.rows[0]?.cells.length], ['BOOKMARK', 1, 3]);
+    t.has(object.rows[0]?.object, { kind: 'PartialObjectMetadata', metadata });
+  }
+});
+
 t.test('a watch sends a bookmark before it ends at timeoutSeconds', async (t) => {
   const stream = client.watch(
     `${configMaps}?watch=1&resourceVersion=0&timeoutSeconds=1&allowWatchBookmarks=true&fieldSelector=metadata.name%3Dnone`,
@@ -200,8 +215,14 @@ t.test('objects that the watch cache has compressed can be read, listed, patched
     const body = { metadata: { ...metadata, labels: { packed: 'yes' } }, spec: { ...spec, nodeName: 'packed' } };
     created.push((await client.create(pods, body)).json);
   }
-  for (const query of ['labelSelector=packed', 'fieldSelector=spec.nodeName%3Dpacked'])
-    t.same((await client.get(`${pods}?${query}`)).json.items, created, query);
+  for (const query of ['labelSelector=packed', 'fieldSelector=spec.nodeName%3Dpacked']) {
+    const { items } = (await client.get(`${pods}?${query}`)).json;
+    t.same(
+      items.map((item) => ({ ...item, apiVersion: 'v1', kind: 'Pod' })),
+      created,
+      query,
+    );
+  }
   t.same((await client.get(`${pods}/packed-101`)).json, created[1]);
   const stream = client.watch(`${pods}?watch=1&resourceVersion=${created.at(-1)?.metadata.resourceVersion}`);
   await client.patch(`${pods}/packed-101`, { metadata: { labels: { a: 'b' } } });
