@@ -68,3 +68,13 @@ void t.test('legacy discovery lists the API groups, versions and resources in se
   t.match(scale, { group: 'autoscaling', version: 'v1', kind: 'Scale' });
   t.end();
 });
+
+void t.test('legacy discovery has the hash of the storage version for each stored resource', (t) => {
+  const hashOf = (apiVersion: string, resource: string): string | undefined =>
+    apiResourceList(kinds, apiVersion)?.resources.find(({ name }) => name === resource)?.storageVersionHash;
+  t.equal(hashOf('v1', 'pods'), 'xPOwRZ+Yhw8=', 'as kube-apiserver reports it');
+  t.equal(hashOf('events.k8s.io/v1', 'events'), hashOf('v1', 'events'));
+  t.equal(hashOf('autoscaling/v1', 'horizontalpodautoscalers'), hashOf('autoscaling/v2', 'horizontalpodautoscalers'));
+  for (const unstored of ['pods/status', 'bindings', 'componentstatuses']) t.equal(hashOf('v1', unstored), undefined);
+  t.end();
+});

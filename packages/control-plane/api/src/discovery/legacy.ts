@@ -2,6 +2,7 @@
  * Builds the legacy discovery documents, of which there is one for each level (`APIVersions`, `APIGroupList`,
  * `APIGroup`, `APIResourceList`).
  */
+import { createHash } from 'node:crypto';
 import { apiVersionOf } from '../registration/kind-registry.ts';
 import type { Kind } from '../kind.ts';
 import type { Subresource } from '../resource.ts';
@@ -39,6 +40,8 @@ export interface ApiResource {
   readonly verbs: readonly string[];
   readonly shortNames?: readonly string[];
   readonly categories?: readonly string[];
+  /** An opaque value that changes with the storage version. Absent if the objects are not stored. */
+  readonly storageVersionHash?: string;
 }
 
 /** Returns the response to GET /api. `serverAddress` has the form `host:port`. */
@@ -76,9 +79,15 @@ export function apiGroup(
   return found && { kind: 'APIGroup', apiVersion: 'v1', ...found };
 }
 
+/** Computes the same hash as kube-apiserver. */
+function storageVersionHash({ group, version, kind }: Kind): string {
+  return createHash('sha256').update(`${group}/${version}/${kind}`).digest().toString('base64', 0, 8);
+}
+
 function resourceEntry(kind: Kind): ApiResource {
   const { plural, namespaced } = kind;
-  const { singular, verbs, shortNames, categories } = kind.resource;
+  const { singular, verbs, shortNames, categories, versions } = kind.resource;
+  const stored = verbs.includes('watch') ? versions[0] : undefined;
   return {
     name: plural,
     singularName: singular,
@@ -87,6 +96,7 @@ function resourceEntry(kind: Kind): ApiResource {
     verbs,
     ...(shortNames.length > 0 && { shortNames }),
     ...(categories.length > 0 && { categories }),
+    ...(stored && { storageVersionHash: storageVersionHash(stored) }),
   };
 }
 
