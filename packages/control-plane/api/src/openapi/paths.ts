@@ -19,8 +19,17 @@ function requestBody({ contentTypes, model, required }: Body): OpenApiSchema {
   return { content, ...(required && { required }) };
 }
 
+/** Go clients drop an empty list when they encode a document, which then differs from the one that they decoded. */
+function withoutEmptyParameters(whole: { readonly parameters: readonly OpenApiSchema[] }): OpenApiSchema {
+  const { parameters, ...rest } = whole;
+  return parameters.length > 0 ? whole : rest;
+}
+
 function requestOf({ parameters, body }: Operation): OpenApiSchema {
-  return { parameters: parameters.map(parameterOf), ...(body && { requestBody: requestBody(body) }) };
+  return withoutEmptyParameters({
+    parameters: parameters.map(parameterOf),
+    ...(body && { requestBody: requestBody(body) }),
+  });
 }
 
 function answerOf({ answer }: Operation): OpenApiSchema {
@@ -30,5 +39,6 @@ function answerOf({ answer }: Operation): OpenApiSchema {
 
 /** Returns the OpenAPI v3 path items of a kind, keyed by URL path. */
 export function buildOpenApiV3Paths(kind: Kind): Readonly<Record<string, OpenApiSchema>> {
-  return pathsIn({ parameter: parameterOf, request: requestOf, answer: answerOf }, kind);
+  const paths = pathsIn({ parameter: parameterOf, request: requestOf, answer: answerOf }, kind);
+  return Object.fromEntries(Object.entries(paths).map(([path, item]) => [path, withoutEmptyParameters(item)]));
 }

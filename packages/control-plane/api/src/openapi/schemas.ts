@@ -75,7 +75,9 @@ export function toOpenApiV3Component({ model, gvks, own }: PublishedModel): Open
     ...descriptionField(model),
     type: 'object',
     ...(required.length > 0 && { required }),
-    properties: Object.fromEntries(entries.map(([name, field]) => [name, propertyOf(field)])),
+    ...(entries.length > 0 && {
+      properties: Object.fromEntries(entries.map(([name, field]) => [name, propertyOf(field)])),
+    }),
     ...modelExtensions(model, gvks),
   };
 }

@@ -2,9 +2,12 @@
  * Tests the discovery endpoints (aggregated and legacy), the OpenAPI v3 index, and the names of the API server's
  * metrics.
  */
+import { createHash } from 'node:crypto';
 import { kinds } from '@flotilla/api';
 import t from 'tap';
 import { startCluster } from '../support/cluster.ts';
+import { definition, definitions, ofSpec, untilCondition } from '../support/definitions.ts';
+import { defineHosts } from '../support/versioned-definition.ts';
 
 const cluster = await startCluster();
 t.teardown(() => cluster.stop());
@@ -77,5 +80,24 @@ t.test("the API server's request metrics have the same names as kube-apiserver's
     'apiserver_current_inflight_requests',
   ]) {
     t.match(text, name);
+  }
+});
+
+t.test('every version of a custom resource has the hash of its storage version in legacy discovery', async (t) => {
+  await defineHosts(client, { group: 'hash.example.com', stored: 'v2' });
+  const storageVersionHash = createHash('sha256').update('hash.example.com/v2/Host').digest().toString('base64', 0, 8);
+  for (const version of ['v1', 'v2'])
+    t.has((await client.get(`/apis/hash.example.com/${version}`)).json, { resources: [{ storageVersionHash }] });
+});
+
+t.test('OpenAPI v3 documents have no empty keywords, which Go clients lose when they encode a document', async (t) => {
+  const open = { type: 'object', 'x-kubernetes-preserve-unknown-fields': true };
+  await client.create(definitions, definition('widgets', ofSpec({ properties: { open } })));
+  await untilCondition(client, 'widgets.example.com', 'Established');
+  const index = (await client.get('/openapi/v3')).json as unknown as { paths: object };
+  t.ok('apis/example.com/v1' in index.paths);
+  for (const path of Object.keys(index.paths)) {
+    const { text } = await client.get(`/openapi/v3/${path}`);
+    t.same([...new Set(text.match(/"\w+":\[\]|"properties":\{\}/gu))], [], path);
   }
 });
