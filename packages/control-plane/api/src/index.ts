@@ -356,7 +356,7 @@ export {
 export { formatDate, microTimestamp, timestamp } from './units/time.ts';
 export { checkDeleteOptions, decideDeletion, isTerminating, livesOn } from './write/deletion.ts';
 export type { Deletion } from './write/deletion.ts';
-export { matchToRequestUrl, checkPreconditions, newUid, withDistinctOwners } from './write/metadata.ts';
+export { matchToRequestUrl, checkNewObject, checkPreconditions, newUid, withDistinctOwners } from './write/metadata.ts';
 export { objectWrite } from './write/object-write.ts';
 export type { ObjectWrite, Settled, WriteDependencies, WriteRequest } from './write/object-write.ts';
 export { groupResourceOf } from './write/target.ts';

@@ -35,12 +35,22 @@ export function newMetadata(metadata: NamedMeta, { kind, namespace }: Target): N
     namespace: _namespace,
     ...rest
   } = metadata;
-  // A new object must not have a resourceVersion, but only a positive number is rejected. Any other value is ignored,
-  // as in Kubernetes.
-  if (/^0*[1-9]\d*$/u.test(resourceVersion ?? '')) {
-    throw badRequest('resourceVersion should not be set on objects to be created');
-  }
+  // `checkNewObject` rejects a revision later. Any other resourceVersion is ignored, as in Kubernetes.
+  if (isRevision(resourceVersion)) Object.assign(rest, { resourceVersion });
   return kind.namespaced ? Object.assign(rest, { namespace }) : rest;
+}
+
+function isRevision(resourceVersion = ''): boolean {
+  return /^0*[1-9]\d*$/u.test(resourceVersion);
+}
+
+/**
+ * The last check before a new object is stored. As in Kubernetes, it follows validation and admission.
+ * @throws ApiError BadRequest if the object has a resourceVersion.
+ */
+export function checkNewObject({ metadata }: KubeObject): void {
+  if (isRevision(metadata.resourceVersion))
+    throw badRequest('resourceVersion should not be set on objects to be created');
 }
 
 /**

@@ -25,7 +25,15 @@ import { timestamp } from '../units/time.ts';
 import { isOver } from './deletion.ts';
 import { type Desired, desiredBy } from './desired.ts';
 import { isApply, managedFieldsAfter } from './managed-fields-after.ts';
-import { checkPreconditions, checkVersion, keptMetadata, newMetadata, newUid, withDistinctOwners } from './metadata.ts';
+import {
+  checkNewObject,
+  checkPreconditions,
+  checkVersion,
+  keptMetadata,
+  newMetadata,
+  newUid,
+  withDistinctOwners,
+} from './metadata.ts';
 import { type ServedPart, servedPart } from './served-part.ts';
 import { type Target, groupResourceOf } from './target.ts';
 import { isFromTemplate, sharedByTemplate } from './templates.ts';
@@ -75,12 +83,15 @@ export interface ObjectWrite {
   propose(stored: KubeObject | undefined): KubeObject;
   /**
    * Applies defaults and the strategy to the object again after mutating admission, and validates the result.
-   * @throws ApiError Invalid if validation fails.
+   * @throws ApiError Invalid if validation fails, or BadRequest if a new object has a resourceVersion.
    */
   settle(stored: KubeObject | undefined, proposed: KubeObject): Settled;
   /** Does the same as `propose`, and yields between its steps. */
   proposeInSteps(stored: KubeObject | undefined): Steps<KubeObject>;
-  /** Does the same as `settle`, and yields between its steps. */
+  /**
+   * Does the same as `settle`, and yields between its steps. It leaves `checkNewObject` to the caller, which runs
+   * validating admission first.
+   */
   settleInSteps(stored: KubeObject | undefined, proposed: KubeObject): Steps<Settled>;
   /** Converts the stored object to the response, in the API version of the request. */
   view(written: KubeObject): KubeObject;
@@ -126,7 +137,11 @@ function writeOf(
   return {
     drawsName,
     propose: (stored) => atOnce(propose(stored)),
-    settle: (stored, proposed) => atOnce(settle(stored, proposed)),
+    settle(stored, proposed) {
+      const settled = atOnce(settle(stored, proposed));
+      if (!stored) checkNewObject(settled.object);
+      return settled;
+    },
     proposeInSteps: propose,
     settleInSteps: settle,
     view,

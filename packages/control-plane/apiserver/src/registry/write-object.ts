@@ -10,6 +10,7 @@ import {
   type Settled,
   type Target,
   type WriteRequest,
+  checkNewObject,
   generateNameConflict,
   isReason,
   objectWrite,
@@ -174,6 +175,7 @@ async function admitted(
     const { type, object } = await settled(proposed);
     const attributes = attributesOf(object);
     await admission.validate(attributes, cluster);
+    if (!stored) checkNewObject(object);
     if (type === 'delete') {
       const change = { type, object, operations: behavior.release(object) };
       return withReservations(change, await admission.reserve(attributes, undefined, cluster));

@@ -295,3 +295,20 @@ t.test(
     });
   },
 );
+
+t.test('a policy denies a creation before its resourceVersion or its taken name is rejected', async (t) => {
+  const { json: copy } = await create('copies', 'original');
+  await configure('validatingadmissionpolicies', {
+    metadata: { name: 'copies' },
+    spec: { ...constraints('copies'), validations: [{ expression: '!has(object.data)', message: 'no data' }] },
+  });
+  await configure('validatingadmissionpolicybindings', {
+    metadata: { name: 'copies' },
+    spec: { policyName: 'copies', validationActions: ['Deny'] },
+  });
+  t.match(outcome(await client.create(configMaps, { ...copy, data: { a: '1' } })), /^422 .*no data$/u);
+  t.equal(
+    outcome(await client.create(configMaps, copy)),
+    '400 resourceVersion should not be set on objects to be created',
+  );
+});
