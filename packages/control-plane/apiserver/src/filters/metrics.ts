@@ -121,7 +121,7 @@ function isTerminated({ code, isAuthorized, failure }: CompletedRequest): boolea
 }
 
 function labelsOf(method: string, info: RequestInfo | undefined): LabelValues {
-  if (!info) return [knownMethod(method) ?? 'other', '', '', '', '', '', ''];
+  if (!info || info.isUnserved === true) return [knownMethod(method) ?? 'other', '', '', '', '', '', ''];
   const { attributes } = info;
   if (attributes.type === 'path') return pathLabels(method, attributes, info);
   const { group, resource, subresource } = attributes;

@@ -71,6 +71,8 @@ export interface RequestInfo {
    * metric label, because the client may have invented it.
    */
   readonly isUnknownResource?: boolean;
+  /** True if no server serves the resource. Its group and version are then not used as labels either. */
+  readonly isUnserved?: boolean;
 }
 
 /** The non-resource URL for which a user needs permission in order to hold leases and observe leaders. */

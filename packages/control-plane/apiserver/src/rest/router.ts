@@ -17,6 +17,7 @@ import type { Documents } from '../discovery/documents.ts';
 import type { Health } from '../discovery/health.ts';
 import { listWidth } from '../flow-control/seat.ts';
 import { versionInfo } from '../discovery/document.ts';
+import { attributesOfPath, parseApiPath } from '../http/api-path.ts';
 import { type Answer, type Exchange, type StreamAnswer, jsonAnswer } from '../http/exchange.ts';
 import { type ResourcePath, parseResourcePath } from '../http/resource-path.ts';
 import type { ServedFindings } from './findings.ts';
@@ -107,12 +108,32 @@ export function createRouter(options: RouterOptions): (asked: RouteRequest) => R
     throw methodNotAllowed({ group: '', resource: exchange.url.pathname }, exchange.method);
   };
 
+  /**
+   * Routes a write to a resource that is not served. It is authorized like any other write, so that a client can tell a
+   * missing API version from a missing permission. A read needs only the permission for discovery.
+   */
+  const unservedRoute = ({ method, url }: RouteRequest): Route | undefined => {
+    const path = readMethods.has(method) ? undefined : parseApiPath(url.pathname);
+    if (!path || path.parts.length === 0) return undefined;
+    return {
+      attributes: attributesOfPath(path, method, url.searchParams),
+      apiVersion: path.version,
+      isLongRunning: false,
+      isMutating: false,
+      isUnserved: true,
+      width: 1,
+      answer: () => Promise.reject(missing()),
+    };
+  };
+
   return (asked) => {
     const { method, url } = asked;
     const elsewhere = aggregatedPath(options.aggregated, url.pathname);
     if (elsewhere) return aggregatedRoute(elsewhere, asked);
     const path = parseResourcePath(kinds.current, withoutLastSlash(url.pathname, method));
     if (path) return resourceRoute(path, asked);
+    const unserved = unservedRoute(asked);
+    if (unserved) return unserved;
     const attributes: Attributes = { type: 'path', verb: method.toLowerCase(), path: url.pathname };
     const download = method === 'GET' && url.pathname.startsWith(sharedImagesRoot) ? options.sharedImages : undefined;
     const answer = download ?? pathAnswer;

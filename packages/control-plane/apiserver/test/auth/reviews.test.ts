@@ -125,3 +125,16 @@ t.test('a LocalSubjectAccessReview can check access only within its own namespac
   t.equal(await ask('default', about('get', '')), 422);
   t.equal(await ask('default', { nonResourceAttributes: { verb: 'get', path: '/metrics' } }), 422);
 });
+
+t.test(
+  'a write to a version or resource that is not served gets 404 if the user may write that resource',
+  async (t) => {
+    const user = cluster.client(await cluster.authority.client('jane'));
+    t.equal((await user.create('/apis/authentication.k8s.io/v1alpha1/selfsubjectreviews', {})).code, 404);
+    t.match((await user.create('/apis/invented.example.com/v7/namespaces/default/things', {})).json, {
+      code: 403,
+      message: 'cannot create resource "things" in API group "invented.example.com" in the namespace "default"',
+    });
+    t.notMatch((await client.get('/metrics')).text, /invented|v7|things/u, 'a client cannot choose metric labels');
+  },
+);
