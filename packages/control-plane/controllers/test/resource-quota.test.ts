@@ -1,5 +1,14 @@
 /** Tests how the ResourceQuota controller computes a quota's usage. */
-import { type Pod, type ResourceQuota, configMaps, events, pods, resourceQuotas } from '@flotilla/api';
+import {
+  type Pod,
+  type ResourceQuota,
+  configMaps,
+  events,
+  persistentVolumeClaims,
+  persistentVolumes,
+  pods,
+  resourceQuotas,
+} from '@flotilla/api';
 import t from 'tap';
 import { startCluster } from './support/cluster.ts';
 
@@ -57,3 +66,42 @@ t.test(
     t.strictSame(await used(), { 'count/events': '0' });
   },
 );
+
+t.test('a PVC counts in the quota of its old VolumeAttributesClass until the volume has been modified', async (t) => {
+  const cluster = await startCluster();
+  t.teardown(() => cluster.close());
+  const { client } = cluster;
+  const [quotas, claims] = [client.resource(resourceQuotas), client.resource(persistentVolumeClaims)];
+  await cluster.startControllers();
+  for (const name of ['fast', 'slow']) {
+    const matchExpressions = [{ scopeName: 'VolumeAttributesClass', operator: 'In', values: [name] }];
+    const spec = { hard: { persistentvolumeclaims: '1' }, scopeSelector: { matchExpressions } };
+    await quotas.create({ apiVersion: 'v1', kind: 'ResourceQuota', metadata: { ...at, name }, spec });
+  }
+  const used = async () => {
+    await cluster.run(3_000);
+    const { items } = await quotas.list({});
+    return items.flatMap(({ metadata, status }) =>
+      status?.used?.['persistentvolumeclaims'] === '1' ? metadata.name : [],
+    );
+  };
+  const [size, shared] = [{ storage: '1Gi' }, { accessModes: ['ReadWriteOnce'], volumeAttributesClassName: 'fast' }];
+  await client.resource(persistentVolumes).create({
+    apiVersion: 'v1',
+    kind: 'PersistentVolume',
+    metadata: { name: 'disk' },
+    spec: { ...shared, capacity: size, csi: { driver: 'example.com', volumeHandle: 'disk' } },
+  });
+  const spec = { ...shared, resources: { requests: size } };
+  await claims.create({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: at, spec });
+  t.same(await used(), ['fast']);
+
+  const bound = await claims.get(at);
+  t.equal(bound.status?.currentVolumeAttributesClassName, 'fast');
+  await claims.update({ ...bound, spec: { ...bound.spec, volumeAttributesClassName: 'slow' } });
+  t.same(await used(), ['fast', 'slow']);
+
+  const modified = await claims.get(at);
+  await claims.updateStatus({ ...modified, status: { ...modified.status, currentVolumeAttributesClassName: 'slow' } });
+  t.same(await used(), ['slow']);
+});

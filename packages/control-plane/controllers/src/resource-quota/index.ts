@@ -2,7 +2,8 @@
  * The ResourceQuota controller, which computes the resource usage of a namespace. Once a quota has a usage, Flotilla's
  * API server keeps it up to date in the same transaction that writes each object. This controller computes the initial
  * usage and corrects it when it is wrong. The usage can become wrong if the API server accounts only for new objects,
- * if the quota changes, or if the grace period of a pod on a lost node ends.
+ * if the quota changes, if an object moves into or out of its scope, or if the grace period of a pod on a lost node
+ * ends.
  *
  * The caches may be stale, so they only trigger a recount, and the written usage always comes from lists read from the
  * API server. The objects are listed after the quota is read. If an object is created in between, its creation updates
@@ -15,6 +16,7 @@ import {
   deepEqual,
   subtractAmounts,
   events,
+  isInScope,
   quotaUsage,
   resourceQuotas,
 } from '@flotilla/api';
@@ -53,9 +55,13 @@ export const resourceQuotaController: ControllerDefinition = {
     const quotas = caches.of(resourceQuotas);
     enqueueOn(resourceQuotas, (quota, change) => (change === 'deleted' ? [] : [keyOf(quota)]));
 
-    const enqueueQuotas = (type: ResourceType, { metadata }: KubeObject, isConcerned: () => boolean): void => {
+    const enqueueQuotas = (
+      type: ResourceType,
+      { metadata }: KubeObject,
+      isConcerned: (quota: ResourceQuota) => boolean,
+    ): void => {
       for (const quota of quotas.inNamespace(metadata.namespace)) {
-        if (quotaLimitsResource(quota, type) && isConcerned()) queue.addAfter(keyOf(quota), settleMs);
+        if (quotaLimitsResource(quota, type) && isConcerned(quota)) queue.addAfter(keyOf(quota), settleMs);
       }
     };
     const follow = ({ type, cache }: CachedResource): (() => void) => {
@@ -65,7 +71,11 @@ export const resourceQuotaController: ControllerDefinition = {
         return subtractAmounts(quotaUsage(type, old, nowMs), quotaUsage(type, object, nowMs)).size > 0;
       };
       const updated = (old: KubeObject, object: KubeObject): void =>
-        enqueueQuotas(type, object, () => differ(old, object));
+        enqueueQuotas(
+          type,
+          object,
+          (quota) => differ(old, object) || isInScope(quota, type, old) !== isInScope(quota, type, object),
+        );
       return cache.onChange({ added: changed, updated, deleted: changed });
     };
     atEnd(everyResource.onServed((resource) => (resource.type.namespaced ? follow(resource) : undefined)));

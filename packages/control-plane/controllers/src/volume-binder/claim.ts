@@ -51,7 +51,7 @@ export async function bindClaim(
       ? ['ClaimMisbound', 'Two claims are bound to the same volume, this one is bound incorrectly']
       : ['ClaimLost', 'Bound claim has lost its PersistentVolume. Data on the volume is lost!'];
     if (claim.status?.phase !== 'Lost') recorder.record(claim, { type: 'Warning', reason, message });
-    return await writePhase(context, claim, { phase: 'Lost', capacity: undefined, accessModes: undefined }, signal);
+    return await writePhase(context, claim, lost, signal);
   }
   if (named !== '') {
     const mismatch = isFree ? volumeMismatch(volume, claim) : undefined;
@@ -146,7 +146,11 @@ async function bind(context: ControllerContext, { claim, volume }: Pair, signal:
   // Keep the capacity of a claim that is already Bound. After a resize, the volume's resizer updates it, but only once
   // the file system has been expanded too.
   const { capacity } = current.status?.phase === 'Bound' ? current.status : volume.spec;
-  await writePhase(context, current, { phase: 'Bound', accessModes, capacity }, signal);
+  // The resizer also updates the VolumeAttributesClass of a Bound claim.
+  const { volumeAttributesClassName: name } = volume.spec;
+  const attributes = current.status?.phase !== 'Bound' &&
+    name !== undefined && { currentVolumeAttributesClassName: name };
+  await writePhase(context, current, { phase: 'Bound', accessModes, capacity, ...attributes }, signal);
 }
 
 /** Sets the volume's `claimRef` to the claim, so that no other claim can bind to the volume. */
@@ -168,7 +172,17 @@ async function reserve(
   return await client.resource(persistentVolumes).update(reserved, { signal });
 }
 
-type Phase = Pick<NonNullable<PersistentVolumeClaim['status']>, 'phase' | 'accessModes' | 'capacity'>;
+type Phase = Pick<
+  NonNullable<PersistentVolumeClaim['status']>,
+  'phase' | 'accessModes' | 'capacity' | 'currentVolumeAttributesClassName'
+>;
+
+const lost: Phase = {
+  phase: 'Lost',
+  accessModes: undefined,
+  capacity: undefined,
+  currentVolumeAttributesClassName: undefined,
+};
 
 async function writePhase(
   { client }: ControllerContext,
