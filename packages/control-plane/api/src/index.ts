@@ -184,7 +184,7 @@ export type { PatchType, PatchRequest } from './patch/patch-object.ts';
 export { applyStrategicMergePatch } from './patch/strategic-merge-patch.ts';
 export { clashingHostPort, hostPortsOf } from './scheduling/host-ports.ts';
 export { type FitCheck, type FitRejection, fitRejection, findResourceShortage } from './pod/node-fit.ts';
-export { restartsAfter } from './pod/lifecycle.ts';
+export { matchingRestartAction, mayRestartAll, restartsAfter } from './pod/lifecycle.ts';
 export { isFinished } from './pod/phase.ts';
 export { isMirrorPod, mirrorPodAnnotation } from './pod/annotations.ts';
 export { type NamedObjects, namedObjects } from './pod/named-objects.ts';

@@ -12,10 +12,22 @@ export function restartsAfter(pod: Pod, container: Container, exitCode: number, 
   const { spec } = pod;
   const { maxRestarts = 0 } = dockerOptionsOf(pod);
   if (restartCount < maxRestarts && container.name === spec.containers[0]?.name) return true;
-  const { restartPolicyRules = [], restartPolicy = spec.restartPolicy } = container;
-  const isNamed = restartPolicyRules.some(({ exitCodes }) => {
+  if (matchingRestartAction(container, exitCode) !== undefined) return true;
+  const { restartPolicy = spec.restartPolicy } = container;
+  return restartPolicy === 'OnFailure' ? exitCode !== 0 : restartPolicy !== 'Never';
+}
+
+/** Returns the action of the container's first restart rule that matches the exit code. */
+export function matchingRestartAction({ restartPolicyRules }: Container, exitCode: number): string | undefined {
+  return restartPolicyRules?.find(({ exitCodes }) => {
     const isListed = exitCodes?.values?.includes(exitCode) === true;
     return exitCodes?.operator === 'In' ? isListed : !isListed;
-  });
-  return isNamed || (restartPolicy === 'OnFailure' ? exitCode !== 0 : restartPolicy !== 'Never');
+  })?.action;
+}
+
+/** Returns true if a restart rule can restart all init and regular containers, even those that have completed. */
+export function mayRestartAll({ spec }: Pod): boolean {
+  const hasRule = ({ restartPolicyRules = [] }: Container): boolean =>
+    restartPolicyRules.some(({ action }) => action === 'RestartAllContainers');
+  return spec.containers.some(hasRule) || (spec.initContainers ?? []).some(hasRule);
 }

@@ -43,6 +43,8 @@ export interface CreatedFrom {
   readonly resources: ResourceRequirements;
   /** The probes that were derived from the image's HEALTHCHECK. */
   readonly probes?: Probes | undefined;
+  /** How often the pod had restarted all its containers (`restart-rounds.ts`). Default: 0. */
+  readonly round?: number | undefined;
 }
 
 export interface PodView {
@@ -110,9 +112,9 @@ const annotation = 'flotilla.container.made-from';
 
 export function createdFromAnnotation(
   { image = '', resources = {} }: Container,
-  probes?: Probes,
+  { probes, round }: Pick<CreatedFrom, 'probes' | 'round'> = {},
 ): Readonly<Record<string, string>> {
-  return { [annotation]: JSON.stringify({ image, resources, probes }) };
+  return { [annotation]: JSON.stringify({ image, resources, probes, round }) };
 }
 
 /**

@@ -1,5 +1,6 @@
 /** Converts the runtime's state of a pod's containers to API container statuses. */
 import {
+  mayRestartAll,
   restartsAfter,
   timestamp,
   type Container,
@@ -10,6 +11,7 @@ import {
 } from '@flotilla/api';
 import { findContainerStatus, isSidecar } from '../pod/pod-spec.ts';
 import { containerAttempts, type ContainerView, type PodView } from '../pod/pod-view.ts';
+import { currentRound } from '../pod/restart-rounds.ts';
 
 export interface Waiting {
   readonly reason: string;
@@ -103,16 +105,21 @@ function mountsOf({ volumeMounts = [] }: Container): Pick<ContainerStatus, 'volu
 
 /** Returns true if the API server rejects every later status in which the container is not terminated. */
 function isFinal(pod: Pod, container: Container, { state, restartCount }: ContainerStatus): boolean {
-  return state?.terminated !== undefined && !restartsAfter(pod, container, state.terminated.exitCode, restartCount);
+  if (state?.terminated === undefined || mayRestartAll(pod)) return false;
+  return !restartsAfter(pod, container, state.terminated.exitCode, restartCount);
 }
 
 /** A container that is being replaced is reported as waiting, because `terminated` could be final. */
 function currentState(latest: ContainerView, sources: StatusSources): ContainerState {
   const state = stateOf(latest, sources.runtimeName);
   if (state.running || sources.pod.metadata.deletionTimestamp !== undefined) return state;
-  const isReplaced = !sources.terminating && sources.isReplaced(latest.id);
-  const waiting = sources.waitingOf(latest.name) ?? (isReplaced && { reason: 'ContainerCreating' });
+  const waiting = sources.waitingOf(latest.name) ?? (!sources.terminating && awaitedRestart(latest, sources));
   return waiting ? { waiting } : state;
+}
+
+function awaitedRestart({ id }: ContainerView, sources: StatusSources): Waiting | undefined {
+  if (currentRound(sources.pod, sources.view).superseded.has(id)) return { reason: 'RestartingAllContainers' };
+  return sources.isReplaced(id) ? { reason: 'ContainerCreating' } : undefined;
 }
 
 /** Returns the status that Kubernetes gives a container that was still due to start when its pod ended. */

@@ -3,7 +3,9 @@
  * other components own.
  */
 import {
+  findCondition,
   isFinished,
+  mayRestartAll,
   timestamp,
   type ContainerStatus,
   type Pod,
@@ -15,6 +17,7 @@ import { containerStatuses, type StatusSources, withoutWaiting } from './contain
 import { computePodPhase, type PodPhase } from './phase.ts';
 import { readySandbox, type PodView } from '../pod/pod-view.ts';
 import { isSidecar } from '../pod/pod-spec.ts';
+import { currentRound } from '../pod/restart-rounds.ts';
 import type { PodFailure } from '../pod/pod-events.ts';
 import { dockerConditions } from '../docker/image-settings.ts';
 import type { PauseCondition } from '../docker/pause.ts';
@@ -135,6 +138,7 @@ function conditionsOf(input: PodStatusInput, findings: Findings): PodCondition[]
     ['Ready', containersReady.holds ? gatesOf(pod) : containersReady],
     ['ContainersReady', containersReady],
     ['PodScheduled', holds],
+    ...(mayRestartAll(pod) ? [['AllContainersRestarting', allRestartingOf(input, findings)] as const] : []),
     ...(input.resize ? [[input.resize.type, { holds: true, ...input.resize }] as const] : []),
     ...(failure?.isDisruption ? [disruption(failure)] : []),
     ...dockerConditions(pod, input.view, input.isReadinessPending),
@@ -152,9 +156,17 @@ function disruption({ message }: PodFailure): readonly [string, Verdict] {
   return ['DisruptionTarget', { holds: true, reason: 'TerminationByKubelet', message }];
 }
 
+function allRestartingOf({ pod, view, terminating }: PodStatusInput, { phase }: Findings): Verdict {
+  if (phase === 'Succeeded') return { holds: false, reason: 'PodCompleted' };
+  if (phase === 'Failed') return { holds: false, reason: 'PodFailed' };
+  if (terminating || !currentRound(pod, view).isRestarting) return { holds: false };
+  return { holds: true, reason: 'RestartAllContainersStarted', message: "a container's exit matched a restart rule" };
+}
+
 function initializedOf({ phase, init, main }: Findings, pod: Pod): Verdict {
   const sidecars = new Set((pod.spec.initContainers ?? []).filter(isSidecar).map(({ name }) => name));
   if (phase === 'Succeeded') return { holds: true, reason: 'PodCompleted' };
+  if (mayRestartAll(pod) && findCondition(pod, 'Initialized')?.status === 'True') return holds;
   // As in Kubernetes, a regular container proves that the pod is initialized only while it is not waiting.
   if (main.some(({ state }) => state?.running || state?.terminated)) return holds;
   const missing = init.filter(({ name, state, started }) =>

@@ -63,6 +63,7 @@ const reasons: Readonly<Record<ContainerReplacement['why'], string>> = {
   Image: 'definition changed, will be restarted',
   Liveness: 'failed liveness probe, will be restarted',
   Resize: 'resize requires restart',
+  Rule: 'will be restarted with all containers of the pod',
   Startup: 'failed startup probe, will be restarted',
   Volume: 'lost a volume, will be restarted',
 };
@@ -91,7 +92,8 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
     if (!container || stops.isStopping(view.id)) return;
     const isUpdate = why === 'Image' || why === 'Resize';
     if (isUpdate || (container.restartPolicy ?? pod.spec.restartPolicy) !== 'Never') replaced.add(view.id);
-    const graceSeconds = failedProbe(container, why)?.terminationGracePeriodSeconds ?? graceSecondsOf(pod);
+    const graceSeconds =
+      why === 'Rule' ? 0 : (failedProbe(container, why)?.terminationGracePeriodSeconds ?? graceSecondsOf(pod));
     const message = `Container ${view.name} ${reasons[why]}`;
     stops
       .stop({ pod, container, containerId: view.id, podAddress, graceSeconds, message })

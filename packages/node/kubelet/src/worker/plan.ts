@@ -12,12 +12,16 @@ import type { ContainerStart } from '../container/config/runtime-configs.ts';
 import { isSidecar } from '../pod/pod-spec.ts';
 import type { ContainerHealth, FatalProbe } from '../probe/prober.ts';
 import { containerAttempts, readySandbox, type ContainerView, type PodView } from '../pod/pod-view.ts';
+import { currentRound } from '../pod/restart-rounds.ts';
 import type { RestartBackoff } from './restart-backoff.ts';
 
-/** A running container that must be restarted: it failed a probe, lost a volume, or its image or resources changed. */
+/**
+ * A running container that must be restarted: it failed a probe, lost a volume, its image or resources changed, or a
+ * rule restarts all containers.
+ */
 export interface ContainerReplacement {
   readonly view: ContainerView;
-  readonly why: FatalProbe | 'Image' | 'Resize' | 'Volume';
+  readonly why: FatalProbe | 'Image' | 'Resize' | 'Rule' | 'Volume';
 }
 
 export interface PlanInput {
@@ -47,6 +51,24 @@ const finished: PodPlan = { newSandbox: undefined, starts: [], stops: [], waits:
 
 /** Decides which containers of a pod to start, restart or leave in back-off. */
 export function planPod(input: PlanInput): PodPlan {
+  const { pod, view, isReplaced } = input;
+  const { round, superseded } = currentRound(pod, view);
+  if (round === 0) return planRound(input);
+  const stops = view.containers
+    .filter(({ id, state }) => superseded.has(id) && state === 'CONTAINER_RUNNING')
+    .map((running) => ({ view: running, why: 'Rule' as const }));
+  if (stops.length > 0) return { ...finished, stops, finished: false };
+  // The pod initializes again as it does in a new sandbox, so earlier rounds count as having run in another one.
+  const containers = view.containers.map((one) => (superseded.has(one.id) ? { ...one, sandboxId: '' } : one));
+  const plan = planRound({
+    ...input,
+    view: { ...view, containers },
+    isReplaced: (id) => superseded.has(id) || isReplaced?.(id) === true,
+  });
+  return { ...plan, starts: plan.starts.map((start) => ({ ...start, round })) };
+}
+
+function planRound(input: PlanInput): PodPlan {
   const { pod, view } = input;
   if (isPodFinished(input)) return finished;
   const sandbox = readySandbox(view);

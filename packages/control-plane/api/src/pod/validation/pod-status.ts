@@ -13,7 +13,7 @@ import { ipErrors, isDualStack } from '../../validation/addresses.ts';
 import { checkEach, givenFormatted, findRepeatedIndexes, checkRange } from '../../validation/checks.ts';
 import { checkImmutable, invalidAll } from '../../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
-import { restartsAfter } from '../lifecycle.ts';
+import { mayRestartAll, restartsAfter } from '../lifecycle.ts';
 import { userIds } from './security.ts';
 
 const ownConditions = ['PodScheduled', 'Ready', 'Initialized'];
@@ -38,6 +38,7 @@ function revivedErrors(status: PodStatus, old: Pod): readonly FieldError[] {
     ['initContainerStatuses', old.spec.initContainers ?? []],
     ['ephemeralContainerStatuses', []],
   ] as const;
+  const restartsAll = mayRestartAll(old);
   return lists.flatMap(([list, restartable]) => {
     // A status may list a container twice, and every entry must then be terminated.
     const notTerminated = new Set(status[list]?.filter(({ state }) => !state?.terminated).map(({ name }) => name));
@@ -45,7 +46,8 @@ function revivedErrors(status: PodStatus, old: Pod): readonly FieldError[] {
     return checkEach(old.status?.[list], `status.${list}`, ({ name, state, restartCount }, at) => {
       if (!state?.terminated || !notTerminated.has(name)) return [];
       const container = containers.get(name);
-      if (container && restartsAfter(old, container, state.terminated.exitCode, restartCount)) return [];
+      if (container && (restartsAll || restartsAfter(old, container, state.terminated.exitCode, restartCount)))
+        return [];
       return [forbidden(`${at}.state`, 'may not be transitioned to non-terminated state')];
     });
   });

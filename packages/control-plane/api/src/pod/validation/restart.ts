@@ -3,7 +3,7 @@
  * pod.
  */
 import type { Container } from '../../object.ts';
-import { forbidden, requiredField, tooMany, type FieldError } from '../../field-error.ts';
+import { requiredField, tooMany, type FieldError } from '../../field-error.ts';
 import { checkEach, knownValue } from '../../validation/checks.ts';
 
 const policies = ['Always', 'Never', 'OnFailure'];
@@ -25,9 +25,6 @@ export function validateRestart(container: Container, path: string): readonly Fi
       const values = exitCodes?.values ?? [];
       return [
         ...knownValue(`${at}.action`, action, actions),
-        ...(action === 'RestartAllContainers'
-          ? [forbidden(`${at}.action`, 'kubelets of this cluster restart single containers only')]
-          : []),
         ...(exitCodes
           ? knownValue(`${at}.exitCodes.operator`, exitCodes.operator, operators)
           : [requiredField(`${at}.exitCodes`, 'must be specified')]),

@@ -77,6 +77,7 @@ function portMappings({ ports = [] }: Container): PortMapping[] {
 export interface ContainerInput extends MountSources {
   readonly container: Container;
   readonly attempt: number;
+  readonly round?: number | undefined;
   /** The runtime's reference to the pulled image. */
   readonly imageRef: string;
   readonly imageProbes?: Probes | undefined;
@@ -110,7 +111,7 @@ export function containerConfig(input: ContainerInput): ContainerConfig {
     envs: [...variables].map(([key, value]) => ({ key, value })),
     mounts: [...buildContainerMounts(container, input), ...ownMounts],
     labels: { ...podLabels(podIdentityOf(pod)), [containerNameLabel]: container.name },
-    annotations: createdFromAnnotation(container, input.imageProbes),
+    annotations: createdFromAnnotation(container, { probes: input.imageProbes, round: input.round }),
     log_path: join(container.name, `${attempt}.log`),
     stdin: container.stdin === true,
     stdin_once: container.stdinOnce === true,

@@ -70,6 +70,8 @@ export interface RuntimeConfigsOptions extends DockerOptionsContext {
 export interface ContainerStart {
   readonly container: Container;
   readonly attempt: number;
+  /** How often the pod has restarted all its containers. Default: 0. */
+  readonly round?: number;
   /** ID of the container whose PID namespace an ephemeral container joins. */
   readonly targetId?: string;
 }
@@ -123,7 +125,7 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
       return ownUser !== undefined && mayKeepIds(pod, ownUser) ? { ...config, may_keep_ids: true } : config;
     },
     async forContainer(request, signal) {
-      const { pod, container, attempt, targetId, sandbox, volumes, volumeImages, imageRef, image } = request;
+      const { pod, container, attempt, round, targetId, sandbox, volumes, volumeImages, imageRef, image } = request;
       checkNonRoot(pod, container, { image, defaultUser: plainProcesses?.user ?? 0 });
       const ownVariables = await containerEnvironment(container, {
         pod,
@@ -146,7 +148,18 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
       const ownMounts = [terminationMount(podsDirectory, container, { pod, attempt }), ...hosts];
       const ofPod = request.sandboxConfig.linux?.security_context?.namespace_options;
       const namespaces = targetId === undefined ? undefined : { ...ofPod, pid: 'TARGET' as const, target_id: targetId };
-      const input = { pod, container, attempt, imageRef, variables, volumes, volumeImages, ownMounts, namespaces };
+      const input = {
+        pod,
+        container,
+        attempt,
+        round,
+        imageRef,
+        variables,
+        volumes,
+        volumeImages,
+        ownMounts,
+        namespaces,
+      };
       const imageProbes = imageHooks.probesFromImageHealthcheck(pod, container, image);
       const config = prepare({ ...input, imageProbes, machineMemoryBytes: node.memoryBytes, seccompDefault }, image);
       const run = { imageId: image?.id, logPath: join(request.sandboxConfig.log_directory, config.log_path) };
