@@ -16,6 +16,7 @@ import {
   deployments,
   horizontalPodAutoscalers,
   jobs,
+  persistentVolumeClaims,
   resourceQuotas,
   secrets,
   services,
@@ -58,6 +59,18 @@ const chartFiles = {
   'values.yaml': '{greeting: hello, extra: default}',
   'templates/map.yaml':
     'apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: {{ .Release.Name }}\n  annotations:\ndata: {{ toJson .Values }}',
+  'templates/claims.yaml': `{{ range list "data" .Values.extra }}{{ if . }}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: {{ . }}}
+spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}, storageClassName: "", volumeName: {{ . }}}
+---
+apiVersion: v1
+kind: PersistentVolume
+metadata: {name: {{ . }}}
+spec: {accessModes: [ReadWriteOnce], capacity: {storage: 1Mi}, hostPath: {path: /never-mounted}}
+{{ end }}{{ end }}`,
   'crds/boat.yaml': `apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata: {name: boats.example.com}
@@ -264,7 +277,7 @@ t.test(
     );
 
     await t.test(
-      'the multicluster agent installs a Helm chart from a private repository, applies overrides, repairs drift and uninstalls it',
+      'the multicluster agent installs a Helm chart from a private repository, applies overrides, repairs drift and uninstalls all but its claims',
       async (t) => {
         for (const [name, text] of Object.entries(chartFiles)) {
           mkdirSync(dirname(join(cwd, 'greeter', name)), { recursive: true });
@@ -334,7 +347,21 @@ t.test(
         await apps.deleteFromClusters(admin, [subscription('chart')], options);
         await until('the release is gone', async () => (await releases()).length, { equals: 0 });
         await t.rejects(maps.get(at), /not found/);
+        const claims = (await admin.resource(persistentVolumeClaims).list({ namespace: 'charts' })).items;
+        t.strictSame(
+          claims.map(({ metadata }) => [metadata.name, metadata.deletionTimestamp]),
+          [
+            ['data', undefined],
+            ['default', undefined],
+          ],
+          'neither the uninstallation nor an upgrade deletes a claim',
+        );
         await t.rejects(admin.resource(secrets).get(release?.metadata ?? web), /not found/);
+
+        await apply(subscription('chart', chart));
+        await untilReady('chart');
+        const adopted = await admin.resource(persistentVolumeClaims).get({ ...at, name: 'data' });
+        t.equal(adopted.metadata.uid, claims[0]?.metadata.uid, 'a chart that returns adopts its claim');
       },
     );
   },

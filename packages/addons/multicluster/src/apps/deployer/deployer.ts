@@ -10,7 +10,7 @@ import { createTaskGroup, errorMessageOf } from '@flotilla/base';
 import { toFeed, feedText } from '../kinds/feed.ts';
 import { descriptionDriver, isRemovable, managedLabel } from './descriptions.ts';
 import { digestLabel, guardRecords, labeledRecords, recordsOf, removeGuard } from './helm-records.ts';
-import { helmDriver } from './helm-releases.ts';
+import { helmDriver, markKeptObjects } from './helm-releases.ts';
 import { type HelmAccess, withHelm } from './helm.ts';
 import { type DeployerContext, followReleases } from './releases.ts';
 
@@ -68,6 +68,7 @@ export async function removeDeployedWork(
     const guard = recordsOf({ namespace, name });
     if (!(await unlessNotFound(child.resource(validatingAdmissionPolicies).get({ name: guard.name }, { signal }))))
       continue;
+    await markKeptObjects(child, { namespace, name }, signal);
     await withHelm(options, signal, (helm) => helm.run(['uninstall', name, `--namespace=${namespace}`]));
     await removeGuard(child, guard, signal);
     removed.push(`Helm release ${key}`);

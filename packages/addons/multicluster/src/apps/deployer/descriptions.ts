@@ -64,13 +64,14 @@ const keptKinds = [
   '/PersistentVolume',
 ];
 
+export const isKept = (object: KubeObject): boolean => keptKinds.includes(formatGroupKind(object));
+
 /**
  * Returns true if the agent created this object and may delete it. The agent's field manager is checked as well as the
  * label, because controllers copy labels to their dependents.
  */
 export function isRemovable(live: KubeObject): boolean {
-  const isKept = keptKinds.includes(formatGroupKind(live));
-  return !isKept && live.metadata.labels?.[managedLabel] === 'created' && isApplied(live);
+  return !isKept(live) && live.metadata.labels?.[managedLabel] === 'created' && isApplied(live);
 }
 
 const isApplied = ({ metadata }: KubeObject): boolean =>

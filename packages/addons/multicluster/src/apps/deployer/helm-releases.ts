@@ -3,8 +3,9 @@
  * record, so that a restarted agent does not upgrade unchanged releases. Between upgrades, the agent polls the chart's
  * objects for health and drift without running Helm.
  */
+import { gunzipSync, gzipSync } from 'node:zlib';
 import { type KubeObject, type Readiness, applyMergePatch, customResourceDefinitions, secrets } from '@flotilla/api';
-import { type ApiClient, createWorkQueue, unlessNotFound } from '@flotilla/api-client';
+import { type ApiClient, type ObjectName, createWorkQueue, unlessNotFound } from '@flotilla/api-client';
 import { isRecord, timeoutSignal } from '@flotilla/base';
 import { shortDigest, toFeed, feedText } from '../kinds/feed.ts';
 import { type HelmRelease, type HelmReleaseStatus, helmReleases, textMaxLength } from '../kinds/objects.ts';
@@ -17,6 +18,7 @@ import {
   runsOnce,
   typeFinder,
 } from './child-objects.ts';
+import { isKept } from './descriptions.ts';
 import { type Credentials, type Helm, type HelmAccess, commonFlags, deployFlags, withHelm } from './helm.ts';
 import { digestLabel, guardRecords, labeledRecords, recordsOf, removeGuard } from './helm-records.ts';
 import type { DeployerContext, Driver } from './releases.ts';
@@ -125,7 +127,7 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
       labels: { 'app.kubernetes.io/managed-by': 'Helm' },
       annotations: { 'meta.helm.sh/release-name': nameOf(release), 'meta.helm.sh/release-namespace': targetNamespace },
     };
-    const wanted = applyMergePatch(object, { metadata }) as KubeObject;
+    const wanted = applyMergePatch(withKeepPolicy(object), { metadata }) as KubeObject;
     const live = await unlessNotFound(child.resource(type).get(wanted.metadata, { signal }));
     if (runsOnce(object)) return live ? assessObjectHealth(live) : { state: 'ready' };
     if (live && fingerprints.get(object) === fingerprintWithoutStatus(live)) return assessObjectHealth(live);
@@ -161,11 +163,42 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
 
     async remove(release, signal) {
       const { isOurs } = await historyOf(child, release, signal);
-      if (isOurs)
+      if (isOurs) {
+        await markKeptObjects(child, { namespace: release.spec.targetNamespace, name: nameOf(release) }, signal);
         await using(release, signal, (helm) => helm.run(['uninstall', nameOf(release), ...commonFlags(release.spec)]));
+      }
       await removeGuard(child, guardOf(release), signal);
     },
   };
+}
+
+/** Adds the annotation that keeps Helm from deleting an object, if the agent never deletes objects of that kind. */
+function withKeepPolicy(object: KubeObject): KubeObject {
+  const metadata = { annotations: { 'helm.sh/resource-policy': 'keep' } };
+  return isKept(object) ? (applyMergePatch(object, { metadata }) as KubeObject) : object;
+}
+
+/**
+ * Keeps `helm uninstall` from deleting a release's claims and other kept objects. An upgrade reads the resource policy
+ * from the live object, but an uninstallation reads it from the manifest in the release's record.
+ */
+export async function markKeptObjects(
+  child: ApiClient,
+  { namespace, name }: ObjectName,
+  signal: AbortSignal,
+): Promise<void> {
+  const records = await child.resource(secrets).list({ namespace, labelSelector: `owner=helm,name=${name}`, signal });
+  for (const record of records.items) {
+    const encoded = record.data?.['release'];
+    if (encoded === undefined) continue;
+    // Helm stores gzipped JSON in base64, and the Secret adds a second layer of base64.
+    const stored = JSON.parse(gunzipSync(Buffer.from(atob(encoded), 'base64')).toString()) as HelmOutput;
+    const objects = objectsIn(stored.manifest ?? '');
+    if (!objects.some(isKept)) continue;
+    const manifest = objects.map((object) => `---\n${JSON.stringify(withKeepPolicy(object))}\n`).join('');
+    const release = btoa(gzipSync(JSON.stringify({ ...stored, manifest })).toString('base64'));
+    await child.resource(secrets).update({ ...record, data: { ...record.data, release } }, { signal });
+  }
 }
 
 interface DeployChartOptions {
