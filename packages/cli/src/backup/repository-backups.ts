@@ -133,17 +133,12 @@ export function describeSchedule(
 
 export async function now(flags: StateFlags & { readonly expire?: boolean }, program: ProgramContext): Promise<void> {
   tuneForBackup();
-  const { failures, warnings } = await maintenance.backUpNow(machineContext(flags, program), {
+  const { failures } = await maintenance.backUpNow(machineContext(flags, program), {
     expires: flags.expire ?? false,
   });
-  for (const warning of warnings) program.screen.write(`! ${warning}\n`);
   if (failures.length > 0)
     throw new OperatingError('BACKUP_INCOMPLETE', ['the backup is not complete:', ...failures].join('\n  '));
-  program.screen.write(
-    warnings.length === 0
-      ? 'The backup is complete.\n'
-      : 'The backup is stored, but do not rely on the copies above.\n',
-  );
+  program.screen.write('The backup is complete.\n');
 }
 
 export async function cancel(flags: StateFlags, program: ProgramContext): Promise<void> {

@@ -329,3 +329,12 @@ void t.test(
     t.throws(() => chooseClaimBackup(all.slice(2), name), /no consistent backup: --backup a4/);
   },
 );
+
+void t.test('a partial copy is restored only if named or accepted', async (t) => {
+  const all = backups('a1 a2').map((one): Backup => (one.run > 1 ? { ...one, caveat: 'partial' } : one));
+  const name = { namespace: 'default', name: 'a' };
+  t.equal(chooseClaimBackup(all, name).id, 'a1');
+  t.equal(chooseClaimBackup(all, name, 'a2').id, 'a2');
+  t.equal(chooseClaimBackup(all, name, undefined, [{ uid: 'a', backupPolicy: 'accept' }]).id, 'a2');
+  t.throws(() => chooseClaimBackup(all.slice(1), name), /--backup a2/);
+});

@@ -173,7 +173,7 @@ function addPod(
 
 const named = (name: string) => ({ namespace: 'default', name });
 const runExpiring = (session: BackupSession) => runManualBackup(session, { expires: true });
-const flawless = { failures: [], warnings: [] };
+const flawless = { failures: [] };
 const freezing = { 'pre/command': 'freeze', 'post/command': 'thaw' };
 
 t.test(
@@ -460,7 +460,7 @@ t.test('a copy whose files changed fails the run and is marked, until that is ac
   await runManualBackup(session);
   kubelet.answer = () => ({ changes: 'tar: ./rows: file changed as we read it' });
   const changed = /claim default\/db may be inconsistent, because files changed/;
-  t.match(await runManualBackup(session), { failures: [changed], warnings: { length: 0 } });
+  t.match(await runManualBackup(session), { failures: [changed] });
   t.strictSame(
     (await copies()).map(({ outcome }) => outcome),
     ['consistent', 'changed'],
@@ -497,6 +497,7 @@ t.test('a backup reports a partial or stale backup directory, and files that a r
   t.match(await backUp({}), [/default\/db may be outdated, .* no pre-backup hook/]);
   await addPod(api, 'app', freezing, ['db']);
   t.match(await backUp({ unmatchedName: 'uploads' }), [/holds only its backup directory/]);
+  t.match((await runManualBackup(session)).failures, [/default\/db holds only its backup directory/]);
   t.match(await backUp({ whyNotRestorable: 'of a path' }), [/not backed up: a restore would reject it/]);
   await addPod(api, 'dumper', { 'pre/command': 'fail', 'pre/on-error': 'Continue' }, ['db']);
   t.match(await backUp({}), [/the hook that fills its backup directory failed/]);

@@ -26,7 +26,6 @@ import {
   readClusterId,
   restoreImages,
   shortId,
-  warnAbout,
   withRestic,
   writeSettings,
 } from '@flotilla/backup';
@@ -66,7 +65,7 @@ interface Outcome {
   readonly leftOut: readonly string[];
   /** A message for each item that failed to be restored. Repeating the command retries these items. */
   readonly failures: readonly string[];
-  /** A message for each claim whose backup may be inconsistent, or is older than the store's. */
+  /** A message for each claim whose backup is older than the store's. */
   readonly warnings: readonly string[];
 }
 
@@ -226,7 +225,7 @@ async function finishRestore(session: Restoring, chosen: ClusterBackups, request
     );
     const backup = copies.findLast((one) => isRestorable(one, [claim]));
     const liveCopy = backup ? undefined : copies.at(-1);
-    if (backup && claim.backupPolicy !== 'exclude') warnings.push(...listWarnings(backup, claim, chosen));
+    if (backup && claim.backupPolicy !== 'exclude') warnings.push(...listWarnings(backup, chosen));
     await attempt(describeSubject(subject), restoreOrExplain(session, claim, { backup, liveCopy, areOldMachinesOff }));
   }
   if (failures.length === 0 && areOldMachinesOff) rmSync(state.restoreProgress);
@@ -234,9 +233,9 @@ async function finishRestore(session: Restoring, chosen: ClusterBackups, request
   return { takenMs: chosen.store.takenMs, areOldMachinesOff, leftOut, failures, warnings };
 }
 
-function listWarnings(backup: Backup, claim: ClaimInfo, { store }: ClusterBackups): readonly string[] {
+function listWarnings(backup: Backup, { store }: ClusterBackups): readonly string[] {
   const older = `${describeSubject(backup.subject)} has only ${describeBackup(backup)}, which is older than the store's`;
-  return [warnAbout(backup, [claim]) ?? [], backup.run < store.run ? older : []].flat();
+  return backup.run < store.run ? [older] : [];
 }
 
 async function retireOldCluster(session: Restoring, names: readonly string[]): Promise<void> {
@@ -282,7 +281,7 @@ async function restoreOrExplain(
   const words = `${shellWord(name)} -n ${shellWord(namespace)}${isPerNode ? ` --node ${shellWord(node)}` : ''}`;
   const isExcluded = claim.backupPolicy === 'exclude';
   if (liveCopy && !isExcluded && state !== 'present')
-    return `has no consistent backup, so its pods wait: \`flotilla volume restore ${words} --backup ${shellWord(shortId(liveCopy))}\` restores its last live copy`;
+    return `has no consistent backup, so its pods wait: \`flotilla volume restore ${words} --backup ${shellWord(shortId(liveCopy))}\` restores its last copy, which may be inconsistent or partial`;
   if (claim.awaitsData && !backup) return `has no backup, so its pods wait: ${describeRelease(claim)}`;
   if (claim.isLink || (state === 'unused' && (isExcluded || !backup))) return undefined;
   if (state === 'external') return "is in no backup, because its storage is not Flotilla's: its pods use what is there";

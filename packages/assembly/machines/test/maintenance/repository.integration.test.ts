@@ -395,7 +395,7 @@ await t.test(
       t.ok([...onTwo.values()].some((archive) => archive.equals(rows)));
     });
 
-    await t.test('a restore names images that no backup has, and warns of partial or older claims', async (t) => {
+    await t.test('a restore names images that no backup has, and warns of older claims', async (t) => {
       const { api } = founder();
       const [image] = await listSharedImages(two);
       const absent = (name: string) => JSON.stringify({ ...image, name, digest: `sha256:${'0'.repeat(64)}` });
@@ -403,16 +403,13 @@ await t.test(
       const exclusion = merge({ metadata: { annotations: { 'flotilla.dev/backup-policy': 'exclude' } } });
       await api.resource(persistentVolumes).patch({ name: 'pvc-each' }, exclusion);
       sh(`cd ${access.location}/data
-        sed -i 's/outcome=consistent/outcome=consistent","caveat=partial/' *.json
         sed -i 's/"run=/"run=1/' 0000000100000001.json`);
       writeFileSync(two.state.restoreProgress, '{"oldNodeUids":[],"isFinished":false}');
       const { outcome } = await restoreFromRepository(request, two);
       t.equal(outcome?.leftOut[0], 'the shared images lack a:1, b:1: run `flotilla image load` again');
-      t.match(outcome?.warnings, {
-        length: 2,
-        0: /^backup 00000005 of claim default\/db holds only its backup directory/,
-        1: "claim default/db has only backup 00000005 of 2026-06-01T12:00:05Z, which is older than the store's",
-      });
+      t.strictSame(outcome?.warnings, [
+        "claim default/db has only backup 00000005 of 2026-06-01T12:00:05Z, which is older than the store's",
+      ]);
     });
   },
 );

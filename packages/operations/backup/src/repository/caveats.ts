@@ -12,7 +12,7 @@ export function isAccepted({ subject, isAccepted: wasAccepted = false }: Backup,
 
 /** True if a restore may take the backup although nobody has named it by its ID. */
 export function isRestorable(backup: Backup, claims: Claims = []): boolean {
-  return backup.outcome !== 'changed' || isAccepted(backup, claims);
+  return (backup.outcome !== 'changed' && backup.caveat === undefined) || isAccepted(backup, claims);
 }
 
 /** Returns a sentence that states the backup's caveat and its remedy, or undefined if no warning is needed. */

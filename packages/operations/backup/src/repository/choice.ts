@@ -73,7 +73,9 @@ export function chooseClaimBackup(
     throw ambiguous(`${title} has separate data on each node: choose one with --node`);
   const chosen = own.findLast((one) => isRestorable(one, claims));
   if (!chosen)
-    throw ambiguous(`${title} has no consistent backup: --backup ${shortId(newest)} restores its last live copy`);
+    throw ambiguous(
+      `${title} has no consistent backup: --backup ${shortId(newest)} restores its last copy, which may be inconsistent or partial`,
+    );
   const withData = own.findLast(({ isEmpty }) => !isEmpty);
   if (chosen.isEmpty && withData) {
     const advice = `choose with --backup ID; the last one with files is ${describeBackup(withData)}`;

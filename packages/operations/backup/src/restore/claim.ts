@@ -61,12 +61,15 @@ export function restoreClaimFiles(session: BackupSession, request: ClaimRestore)
     const backup = chooseClaimBackup(backups, { namespace, name, node }, request.backup, claims);
     const newest = listClaimBackups(backups, { namespace, name, node }).at(-1);
     if (request.backup === undefined && newest && newest !== backup)
-      context.report(`Warning: the newer ${describeBackup(newest)} may be inconsistent, so only --backup restores it`);
+      context.report(
+        `Warning: the newer ${describeBackup(newest)} may be inconsistent or partial, so only --backup restores it`,
+      );
     const warning = warnAbout(backup, claims);
     if (warning !== undefined) {
-      const sound = backups.findLast((one) => deepEqual(one.subject, backup.subject) && one.outcome === 'consistent');
-      const other =
-        sound && backup.outcome === 'changed' ? `. The last consistent copy is ${describeBackup(sound)}` : '';
+      const sound = backups.findLast(
+        (one) => deepEqual(one.subject, backup.subject) && one.outcome === 'consistent' && one.caveat === undefined,
+      );
+      const other = sound ? `. The last consistent copy is ${describeBackup(sound)}` : '';
       context.report(`Warning: ${warning}${other}`);
     }
     const target = { namespace, name: newName ?? name };

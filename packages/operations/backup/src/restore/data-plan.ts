@@ -56,10 +56,15 @@ export function chooseDataSource(claim: PersistentVolumeClaim, facts: DataFacts)
     return { type: 'none', note: `other claims have had this name, so ${choice}:${describeNamesakes(named)}` };
   const live = own.findLast(({ subject }) => !newestByNode.has(subject.node));
   if (live)
-    return { type: 'none', note: `even its last copy, ${describeBackup(live)}, may be inconsistent, so ${choice}` };
+    return {
+      type: 'none',
+      note: `even its last copy, ${describeBackup(live)}, may be inconsistent or partial, so ${choice}`,
+    };
   if (backups.length > 0) {
     const skipped =
-      own.at(-1) === own.findLast((one) => backups.includes(one)) ? '' : ', because newer copies may be inconsistent';
+      own.at(-1) === own.findLast((one) => backups.includes(one))
+        ? ''
+        : ', because newer copies may be inconsistent or partial';
     return {
       type: 'backups',
       backups,

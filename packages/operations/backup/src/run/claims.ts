@@ -15,7 +15,6 @@ import { createWaitLimit } from './wait-limit.ts';
 export interface RunLog {
   /** @param isRecorded true if `flotilla status` learns of the failure from a claim's record */
   readonly fail: (text: string, options?: { readonly isRecorded: boolean }) => void;
-  readonly warn: (text: string) => void;
 }
 
 interface NamespaceContext extends GroupContext {
@@ -92,8 +91,7 @@ async function publishRecord(
   if (record.caveat !== undefined && backupPolicy !== 'accept') {
     const { cause, remedy } = explainCaveat(record.caveat, claim);
     const text = `the backup of ${title} ${cause}${reason === undefined ? '' : ` (${reason})`}: ${remedy}`;
-    if (record.outcome === 'changed') log.fail(text, { isRecorded: volume !== undefined });
-    else log.warn(text);
+    log.fail(text, { isRecorded: volume !== undefined });
   }
   if (volume === undefined) return;
   const nodes = claims.filter(({ uid }) => uid === claim.uid).map((one) => claimSubject(one).node);

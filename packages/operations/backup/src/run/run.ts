@@ -32,8 +32,6 @@ type LockedSession = BackupSession & { readonly lock: BackupLock };
 
 export interface RunResult {
   readonly failures: readonly string[];
-  /** A message for each partial copy that the user has not accepted. */
-  readonly warnings: readonly string[];
 }
 
 const lockPollMs = 1_000;
@@ -176,7 +174,7 @@ async function runBackup(
       lastRun: { ...started, state: 'running', failures: history.lastRun?.failures ?? [] },
     });
     await publishReport(session);
-    const [failures, unrecorded, warnings]: [string[], string[], string[]] = [[], [], []];
+    const [failures, unrecorded]: [string[], string[]] = [[], []];
     const log: RunLog = {
       fail(text, options) {
         session.signal.throwIfAborted();
@@ -184,7 +182,6 @@ async function runBackup(
         failures.push(text);
         if (options?.isRecorded !== true) unrecorded.push(text);
       },
-      warn: (text) => void warnings.push(text),
     };
     const jump = hasClockJumped(settings, history, started.startedMs) ? 'clock-jump' : undefined;
     const occasion = isManual ? 'manual' : jump;
@@ -194,7 +191,7 @@ async function runBackup(
       verifiedPart: verified ?? verifiedPart,
       lastRun: { ...started, state: 'finished', failures: abridge(unrecorded) },
     });
-    return { failures, warnings };
+    return { failures };
   });
 }
 
