@@ -56,16 +56,16 @@ export interface ContainerSyncOptions {
 }
 
 /**
- * Maps each reason for restarting a running container to the end of its Event message. The wording is copied from
+ * Maps each reason for stopping a running container to its words in the Event message. The wording is copied from
  * Kubernetes, where Kubernetes has such a message.
  */
 const reasons: Readonly<Record<ContainerReplacement['why'], string>> = {
-  Image: 'definition changed, will be restarted',
-  Liveness: 'failed liveness probe, will be restarted',
+  Image: 'definition changed',
+  Liveness: 'failed liveness probe',
   Resize: 'resize requires restart',
   Rule: 'will be restarted with all containers of the pod',
-  Startup: 'failed startup probe, will be restarted',
-  Volume: 'lost a volume, will be restarted',
+  Startup: 'failed startup probe',
+  Volume: 'lost a volume',
 };
 
 /** The retry delay after a failure whose cause lies outside the kubelet. */
@@ -91,10 +91,12 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
     const container = findContainer(pod, view.name);
     if (!container || stops.isStopping(view.id)) return;
     const isUpdate = why === 'Image' || why === 'Resize';
-    if (isUpdate || (container.restartPolicy ?? pod.spec.restartPolicy) !== 'Never') replaced.add(view.id);
+    const restarts = isUpdate || (container.restartPolicy ?? pod.spec.restartPolicy) !== 'Never';
+    if (restarts) replaced.add(view.id);
     const graceSeconds =
       why === 'Rule' ? 0 : (failedProbe(container, why)?.terminationGracePeriodSeconds ?? graceSecondsOf(pod));
-    const message = `Container ${view.name} ${reasons[why]}`;
+    const outcome = restarts && why !== 'Resize' && why !== 'Rule' ? ', will be restarted' : '';
+    const message = `Container ${view.name} ${reasons[why]}${outcome}`;
     stops
       .stop({ pod, container, containerId: view.id, podAddress, graceSeconds, message })
       .catch(async (error: unknown) => {

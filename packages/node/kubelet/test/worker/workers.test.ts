@@ -431,7 +431,8 @@ t.test('a sync stops a container that fails a probe, has changed or has lost a v
   await checkCases(t, run, [
     [[probed, {}, 'Startup'], replaced(1, 'failed startup probe, will be restarted')],
     [[probed, {}, 'Liveness'], replaced(2, 'failed liveness probe, will be restarted')],
-    [[never, {}, 'Liveness'], { isReplaced: false, calls: stop(30, /^Container main failed liveness probe/) }],
+    [[never, {}, 'Liveness'], { isReplaced: false, calls: stop(30, /^Container main failed liveness probe$/) }],
+    [[never, {}, 'Startup'], { isReplaced: false, calls: stop(30, /^Container main failed startup probe$/) }],
     [[{}, { id: 'stopping' }, 'Liveness'], { calls: [] }],
     [[never, { createdFrom: { image: 'old', resources: {} } }], replaced(30, 'definition changed, will be restarted')],
     [[never, { id: 'resized' }], replaced(30, 'resize requires restart')],
