@@ -89,6 +89,9 @@ void t.test(
         },
       ],
     ]);
+    t.has(await api.resource(clusterRoleBindings).get({ name: 'flotilla:node-addresses' }), {
+      subjects: [{ name: 'system:nodes' }],
+    });
     t.has(await api.resource(clusterRoleBindings).get({ name: 'flotilla:node-certificate-rotation' }), {
       roleRef: { name: 'system:certificates.k8s.io:certificatesigningrequests:selfnodeclient' },
       subjects: [{ kind: 'Group', name: 'system:nodes' }],

@@ -2,7 +2,7 @@
  * Lets the nodes of a local cluster rotate their certificates. This component binds the role that makes the controller
  * manager approve kubelet client certificates, and it approves kubelet serving certificates itself. Kubernetes never
  * approves those automatically, because a node could request another node's address. Here that is safe, because the
- * cluster spec lists each node's addresses.
+ * cluster spec lists each node's addresses. The component also lets nodes list Nodes.
  */
 import {
   type CertificateSigningRequest,
@@ -13,7 +13,7 @@ import {
 import { createInformer, createWorkQueue, keyOf, runWorkers } from '@flotilla/api-client';
 import { createTaskGroup, endAll, ipNumber } from '@flotilla/base';
 import { type Component, adminApi } from '@flotilla/cluster';
-import { type WantedObject, keepObjects } from '@flotilla/cluster/objects';
+import { type WantedObject, grantClusterRole, groupSubject, keepObjects } from '@flotilla/cluster/objects';
 
 export interface CsrApproverOptions {
   readonly nodes: readonly { readonly name: string; readonly addresses: readonly string[] }[];
@@ -30,11 +30,15 @@ const clientRotation: WantedObject = {
     subjects: [{ apiGroup, kind: 'Group', name: 'system:nodes' }],
   },
 };
+/** A kubelet needs the other nodes' addresses to keep tenants' probes and image pulls away from them. */
+const nodeList = grantClusterRole('flotilla:node-addresses', groupSubject('system:nodes'), [
+  { verbs: ['list'], apiGroups: [''], resources: ['nodes'] },
+]);
 
 export const csrApprover: Component<CsrApproverOptions> = {
   async start({ nodes }, context) {
     const [client, logger, clock] = [adminApi(context), context.logger(), context.clock];
-    const binding = await keepObjects([clientRotation], context);
+    const binding = await keepObjects([clientRotation, ...nodeList], context);
     const group = createTaskGroup();
     const queue = createWorkQueue({ clock });
     const informer = createInformer(client, certificateSigningRequests, { clock, logger });

@@ -13,7 +13,7 @@ import {
   nodes,
   parseAllowList,
 } from '@flotilla/api';
-import type { ApiClient } from '@flotilla/api-client';
+import { type ApiClient, isForbidden } from '@flotilla/api-client';
 import { type Clock, type TargetCheck, isOwnAddress, targetRefusal } from '@flotilla/base';
 import { readEnforcedLevel } from './pod-security.ts';
 
@@ -68,9 +68,9 @@ export function createTargetChecks(options: TargetCheckOptions): TargetChecks {
 
   // The two reads below have fallbacks, because they can fail in normal operation. A kubelet may lack permission to
   // list Nodes, and a local cluster has no ConfigMap with the allow list of external IPs.
-  const listNodes = cachedRead(clock, {
+  const listNodes = cachedRead<readonly Node[] | 'forbidden' | 'unavailable'>(clock, {
     read: async () => (await client.resource(nodes).list({ resourceVersion: '0' })).items,
-    fallback: (): readonly Node[] => [options.currentNode()].filter((node) => node !== undefined),
+    fallback: (error) => (isForbidden(error) ? 'forbidden' : 'unavailable'),
   });
   const readAllowList = cachedRead(clock, {
     read: async () => parseAllowList(await client.resource(configMaps).get(externalIpAllowList)),
@@ -78,43 +78,58 @@ export function createTargetChecks(options: TargetCheckOptions): TargetChecks {
   });
 
   const checkFor =
-    (namespace: string | undefined): TargetCheck =>
+    (namespace: string | undefined, purpose: 'probe' | 'pull'): TargetCheck =>
     async (address) => {
-      const cluster = { pods: options.pods(), services: await services.listSynced(), nodes: await listNodes() };
+      const listed = await listNodes();
+      const knownNodes =
+        typeof listed === 'string' ? [options.currentNode()].filter((one) => one !== undefined) : listed;
+      const cluster = { pods: options.pods(), services: await services.listSynced(), nodes: knownNodes };
       const known = addressHolder(address, namespace, {
         ...cluster,
         ranges: podCidrs,
         allowList: await readAllowList(),
       });
       const holder = known === 'outside' && (await isOwnAddress(address)) ? 'machine' : known;
+      // Without the list, any other address could be a node's. Kubernetes' Node authorizer never allows that list, so
+      // under it a refusal would block all of a tenant's pulls for ever.
+      const isUnknown = listed === 'unavailable' || (listed === 'forbidden' && purpose === 'probe');
+      if (holder === 'outside' && isUnknown)
+        return `${address} may be an address of a node, and the kubelet has failed to list Nodes`;
       return targetRefusal(address, { holder, trust: 'tenant' });
     };
   /**
    * Checks the addresses to which a tenant's image pulls connect, and allows only addresses outside the cluster. It is
    * the same for all namespaces, because pulls share their connections.
    */
-  const pullCheck = checkFor(undefined);
+  const pullCheck = checkFor(undefined, 'pull');
 
   return {
     forPulls: async (pod, signal) => ((await isTenant(pod, signal)) ? pullCheck : undefined),
     async forProbes(pod, signal) {
       const needsCheck = pod.spec.hostNetwork !== true && (await isTenant(pod, signal));
       const { namespace } = pod.metadata;
-      return needsCheck ? Object.assign(checkFor(namespace), { namespace }) : undefined;
+      return needsCheck ? Object.assign(checkFor(namespace, 'probe'), { namespace }) : undefined;
     },
   };
 }
 
 /**
  * Wraps `read` in a cache, so that it is called at most once per `keepMs`. If a read fails, the wrapper returns the
- * last result, or `fallback()` if there is none.
+ * result of the last successful read, or the fallback if there is none.
  */
-function cachedRead<T>(clock: Clock, { read, fallback }: { read(): Promise<T>; fallback(): T }): () => Promise<T> {
+function cachedRead<T>(
+  clock: Clock,
+  { read, fallback }: { read(): Promise<T>; fallback(error: unknown): T },
+): () => Promise<T> {
   let latest: { readonly result: Promise<T>; readonly atMs: number } | undefined;
+  let lastRead: T | undefined;
   return () => {
     if (latest && clock.monotonicMs() - latest.atMs < keepMs) return latest.result;
-    const last = latest?.result;
-    latest = { result: read().catch(() => last ?? fallback()), atMs: clock.monotonicMs() };
+    const result = read().then(
+      (value) => (lastRead = value),
+      (error: unknown) => lastRead ?? fallback(error),
+    );
+    latest = { result, atMs: clock.monotonicMs() };
     return latest.result;
   };
 }

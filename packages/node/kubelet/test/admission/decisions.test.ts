@@ -1,5 +1,5 @@
 /** Tests the reasons and messages with which the kubelet refuses a pod, a resize or an address. */
-import type { Pod } from '@flotilla/api';
+import { type Pod, forbidden } from '@flotilla/api';
 import t from 'tap';
 import { createPodAdmission, type PodAdmissionOptions } from '../../dist/admission/admission.js';
 import { createFieldChecks } from '../../dist/admission/unsupported-fields.js';
@@ -294,10 +294,30 @@ t.test("a tenant's probes reach only its own pods, and its pulls nothing in the 
   t.strictSame(f.takeCallNames(), ['list Node']);
 });
 
-t.test("a kubelet that cannot list Nodes still keeps a tenant's probes from its own node", async (t) => {
+t.test(
+  "until Nodes have been listed, a tenant's probes and pulls reach no address that could be a node's",
+  async (t) => {
+    const f = new Fixture(t);
+    const { targets, tenant, probe } = openTargets(f);
+    const pull = async (address: string) => (await targets.forPulls(tenant, f.signal))?.(address);
+    f.failNext('list Node');
+    t.match(await probe('203.0.113.1'), /is an address of a node/);
+    t.match(await probe('203.0.113.2'), /failed to list Nodes/);
+    t.match(await pull('203.0.113.2'), /failed to list Nodes/);
+    t.equal(await probe('10.0.0.5'), undefined);
+    await f.clock.advance(10_000);
+    t.equal(await probe('203.0.113.3'), undefined);
+  },
+);
+
+t.test("a kubelet that may not list Nodes restricts a tenant's probes, but still pulls its images", async (t) => {
   const f = new Fixture(t);
-  f.failNext('list Node');
-  t.match(await openTargets(f).probe('203.0.113.1'), /is an address of a node/);
+  const { targets, tenant, probe } = openTargets(f);
+  f.failNext('list Node', forbidden({ group: '', resource: 'nodes' }, '', 'only its own Node object'));
+  t.match(await probe('203.0.113.2'), /failed to list Nodes/);
+  const pull = await targets.forPulls(tenant, f.signal);
+  t.equal(await pull?.('203.0.113.3'), undefined);
+  t.match(await pull?.('203.0.113.1'), /is an address of a node/);
 });
 
 t.test("a pod's probes are restricted until its namespace is known to enforce no Pod Security level", async (t) => {
