@@ -11,9 +11,12 @@ import {
   statSync,
   symlinkSync,
 } from 'node:fs';
+import { once } from 'node:events';
 import { join } from 'node:path';
 import t from 'tap';
 import { writeFileAtomically, writeFileDurably, writeOutputFile } from '@flotilla/base';
+import { spawn } from '@flotilla/base/child-process';
+import { until } from '@flotilla/base/test/support/until';
 
 type Write = (file: string, content: string, options?: { mode?: number; temporary?: string }) => Promise<void>;
 
@@ -124,4 +127,24 @@ t.test('writeOutputFile appends to a file descriptor path or a device instead of
   await writeOutputFile(`/dev/fd/${descriptor}`, chunks('later'));
   await writeOutputFile('/dev/null', chunks('nothing'));
   t.strictSame([readFileSync(file, 'utf8'), statSync('/dev/null').isCharacterDevice()], ['earlier later', true]);
+});
+
+t.test('writeOutputFile leaves no temporary file behind if its process group is killed', async (t) => {
+  const directory = t.testdir({ file: 'old' });
+  const script = `
+    const { writeOutputFile } = await import(${JSON.stringify(import.meta.resolve('@flotilla/base'))});
+    await writeOutputFile(process.argv[1], (async function* () {
+      yield Buffer.from('secret');
+      console.log('written');
+      yield* process.stdin;
+    })());`;
+  const child = spawn(process.execPath, ['--input-type=module', '-e', script, join(directory, 'file')], {
+    stdio: ['pipe', 'pipe', 'inherit'],
+    detached: true,
+  });
+  await once(child.stdout, 'data');
+  t.equal(readdirSync(directory).length, 2);
+  process.kill(-Number(child.pid), 'SIGKILL');
+  await until(() => readdirSync(directory).length === 1);
+  t.equal(readFileSync(join(directory, 'file'), 'utf8'), 'old');
 });
