@@ -63,6 +63,28 @@ export function* givenUp(kind: Kind, { all, last, owners }: Ownership): Steps<Fi
 }
 
 /**
+ * Puts back the values that were removed only because a conversion webhook combines them with a value that the manager
+ * gave up (structured-merge-diff's `addBackDanglingItems`). For example, a manager applied `host` in v2 and now applies
+ * in v1, where removing `hostPort` would also remove the `port` that it never owned.
+ * @param pruned `all` without the fields of `givenUp`
+ */
+export function withDanglingValues(
+  kind: Kind,
+  { all, last }: Pick<Ownership, 'all' | 'last'>,
+  pruned: KubeObject,
+): KubeObject {
+  const version = kind.resource.versions.find(({ apiVersion }) => apiVersion === last.apiVersion);
+  if (kind.conversion?.strategy !== 'Webhook' || !version || last.apiVersion === kind.apiVersion) return pruned;
+  const place = rootPlace(version);
+  const [before, after] = [version.fromStored(kind.toStored(all)), version.fromStored(kind.toStored(pruned))];
+  const { modified, removed } = compareFieldByField(place, before, after);
+  const owned = withNamedFields(place, last.set);
+  if (isEmptySet(subtractFieldSet(unionFieldSets(modified, removed), owned))) return pruned;
+  const kept = removeFields(place, before, intersectFieldSets(removed, owned));
+  return kind.fromStored(version.toStored(kept as KubeObject));
+}
+
+/**
  * Returns the fields in `before` of which `after` has nothing. List items never count, because a list in which one item
  * has lost its key appears to have no items at all.
  */

@@ -30,7 +30,7 @@ import {
   pathText,
   unionFieldSets,
 } from './field-set.ts';
-import { givenUp } from './given-up.ts';
+import { givenUp, withDanglingValues } from './given-up.ts';
 import { kubectl, lastAppliedFields, withLastApplied } from './last-applied.ts';
 import { type Manager, type Writer, capManagers, isSameWriter, parseManagedFields, withManagers } from './managers.ts';
 import { mergeConfiguration, removeFields } from './merge-configuration.ts';
@@ -233,7 +233,8 @@ export function* applyInSteps(write: TrackedWrite, { fields, force }: Configurat
   const removed = last ? yield* givenUp(kind, { all, last, owners }) : emptySet;
   yield;
   const object = removeFields(place, all, removed);
-  const result = { apiVersion: kind.apiVersion, kind: kind.kind, ...(object as object) } as KubeObject;
+  const rest = { apiVersion: kind.apiVersion, kind: kind.kind, ...(object as object) } as KubeObject;
+  const result = last && !isEmptySet(removed) ? withDanglingValues(kind, { all, last }, rest) : rest;
 
   yield;
   const comparisonIn = comparisons(write, result);

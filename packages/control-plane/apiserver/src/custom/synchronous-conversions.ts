@@ -12,9 +12,9 @@ type Outcomes = Map<string, PromiseSettledResult<readonly KubeObject[]>>;
 
 /**
  * Maximum number of conversions that one write needs for each API version. Two convert the old and the new object.
- * Server-side apply needs four more to prune the fields that its field manager no longer owns.
+ * Server-side apply needs eight more to prune the fields that its field manager no longer owns.
  */
-const conversionsPerVersionMax = 6;
+const conversionsPerVersionMax = 10;
 
 class ConversionNeeded extends Error {
   readonly object: KubeObject;

@@ -120,6 +120,29 @@ t.test(
 );
 
 t.test(
+  'an apply in another version keeps an unowned value that shares a field with a value that it gives up',
+  async (t) => {
+    for (const stored of ['v1', 'v2'] as const) {
+      const own = `unowned-${stored}.test`;
+      await defineHosts(client, { group: own, stored, webhook });
+      const path = (version: string): string => `${hostsAt(`${own}/${version}`)}/a`;
+      const apply = (version: string, spec: object) =>
+        client.send(`${path(version)}?fieldManager=mover`, {
+          method: 'PATCH',
+          type: 'application/apply-patch+yaml',
+          body: hostOf(`${own}/${version}`, 'a', spec),
+        });
+      await apply('v2', { host: 'x' });
+      const { managedFields = [] } = (await client.patch(path('v2'), { spec: { port: '1' } })).json.metadata;
+      await client.patch(path('v2'), {
+        metadata: { managedFields: managedFields.filter(({ manager }) => manager === 'mover') },
+      });
+      t.same((await apply('v1', { note: 'moved' })).json.spec, { hostPort: ':1', note: 'moved' }, stored);
+    }
+  },
+);
+
+t.test(
   'synchronousConversions calls the CRD conversion webhook exactly once per object, even during 200 concurrent writes',
   async (t) => {
     const kind = { apiVersion: 'example.com/v2' } as Kind;

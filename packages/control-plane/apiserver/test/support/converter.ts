@@ -1,6 +1,6 @@
 /**
  * A CRD conversion webhook for tests. It converts between v1, which has `spec.hostPort`, and v2, which has `spec.host`
- * and `spec.port`.
+ * and `spec.port`. Both have `spec.note`.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:https';
@@ -10,7 +10,12 @@ import type { Authority } from './certificates.ts';
 interface Thing {
   readonly apiVersion: string;
   readonly metadata: object;
-  readonly spec?: { readonly hostPort?: string; readonly host?: string; readonly port?: string };
+  readonly spec?: {
+    readonly hostPort?: string;
+    readonly host?: string;
+    readonly port?: string;
+    readonly note?: string;
+  };
 }
 
 interface Review {
@@ -25,10 +30,12 @@ export interface Converter {
 }
 
 function converted(thing: Thing, apiVersion: string): Thing {
+  const { note, ...address } = thing.spec ?? {};
+  if (note !== undefined && Object.keys(address).length === 0) return { ...thing, apiVersion };
   const { hostPort = '', host = '', port = '' } = thing.spec ?? {};
   const [first = '', second = ''] = hostPort.split(':');
   const spec = apiVersion.endsWith('/v1') ? { hostPort: `${host}:${port}` } : { host: first, port: second };
-  return { ...thing, apiVersion, spec };
+  return { ...thing, apiVersion, spec: { ...spec, note } };
 }
 
 export async function startConverter(authority: Authority): Promise<Converter> {
