@@ -173,6 +173,11 @@ export const storeOptionTable = {
     default: true,
     help: 'Reject membership changes that would cause quorum loss',
   },
+  'check-learner-adds': {
+    kind: 'boolean',
+    default: true,
+    help: 'Apply --strict-reconfig-check when a learner is added, although a learner does not count toward the quorum',
+  },
   ...corruptionOptionTable,
   'pre-vote': { kind: 'boolean', default: true, help: 'Enable the Raft pre-vote phase' },
   'grpc-server': {

@@ -51,6 +51,7 @@ export interface StoreSettings extends MemberTlsSettings {
   readonly maxLearners: number;
   /** Rejects membership changes that would endanger the quorum. */
   readonly strictReconfigCheck: boolean;
+  readonly checksLearnerAdds: boolean;
   readonly followsPeerUrls: boolean;
   /** Maps a member name to the URLs at which to dial that member instead of its advertised peer URLs. */
   readonly peerUrlOverrides: ReadonlyMap<string, readonly string[]>;
@@ -147,6 +148,7 @@ export function storeSettings(given: Partial<StoreOptionValues>): StoreSettings 
     followsPeerUrls: values['follow-peer-urls'],
     peerUrlOverrides,
     strictReconfigCheck: values['strict-reconfig-check'],
+    checksLearnerAdds: values['check-learner-adds'],
     listenClientUrls: values['listen-client-urls'],
     listenClientHttpUrls: values['listen-client-http-urls'],
     advertiseClientUrls: values['advertise-client-urls'],

@@ -31,7 +31,7 @@ export class ReconfigurationRules {
   }
 
   rejectedAdd({ isLearner }: { readonly isLearner: boolean }): StoreErrorCode | undefined {
-    if (!this.#isStrict) return undefined;
+    if (!this.#isStrict || (isLearner && !this.#options.settings.checksLearnerAdds)) return undefined;
     const voters = this.#voters;
     const started = startedCount(voters);
     // A single-member cluster is exempt from the majority check. Otherwise it could never grow, because the second

@@ -18,13 +18,16 @@ const self = 1n;
  * Creates member 1's `ReconfigurationRules` for a cluster with the given numbers of voters and learners. The
  * unreachable and unstarted voters are those with the highest ids.
  */
-function rulesOf({ voters, down = 0, unstarted = 0, learners = 0 }: Voters): ReconfigurationRules {
+function rulesOf(
+  { voters, down = 0, unstarted = 0, learners = 0 }: Voters,
+  { checksLearnerAdds = true } = {},
+): ReconfigurationRules {
   const ids = Array.from({ length: voters + learners }, (_, i) => BigInt(i + 1));
   const members = new Map(
     ids.map((id) => [id, { name: id > voters - unstarted ? '' : `m${id}`, isLearner: id > voters }]),
   );
   const options = {
-    settings: { strictReconfigCheck: true, membership: { self: { id: self } } },
+    settings: { strictReconfigCheck: true, checksLearnerAdds, membership: { self: { id: self } } },
     machine: { store: { membership: { members } } },
     peerList: { aliveSinceMs: (id: bigint) => (id > voters - down ? undefined : -60_000) },
     clock: createManualClock(),
@@ -74,6 +77,13 @@ t.test(
     t.equal(rulesOf({ voters: 2, unstarted: 1 }).rejectedRemoval(self), 'notEnoughStartedMembers');
   },
 );
+
+t.test('--check-learner-adds=false lets a learner join beside a dead voter, and keeps the other checks', async (t) => {
+  const rules = rulesOf({ voters: 3, down: 1 }, { checksLearnerAdds: false });
+  t.equal(rules.rejectedAdd({ isLearner: true }), undefined);
+  t.equal(rules.rejectedAdd({ isLearner: false }), 'unhealthy');
+  t.equal(rules.rejectedRemoval(2n), 'unhealthy');
+});
 
 function told(cluster: Voters): string {
   return JSON.stringify(cluster);
