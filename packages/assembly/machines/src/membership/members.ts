@@ -3,7 +3,15 @@
  * for promotion only after its join is complete, so a failed join can never break the quorum. A single lock in the
  * store serializes all membership changes.
  */
-import { type Clock, OperatingError, errorCodeOf, sleep, shellWord, withAnySignal } from '@flotilla/base';
+import {
+  type Clock,
+  OperatingError,
+  errorCodeOf,
+  errorMessageOf,
+  sleep,
+  shellWord,
+  withAnySignal,
+} from '@flotilla/base';
 import type { StoreTlsFiles } from '@flotilla/cluster';
 import { type EtcdClient, type Member, prefixRange, tryLock } from '@flotilla/store-client';
 import { openMemberStatuses } from './member-statuses.ts';
@@ -34,6 +42,8 @@ export interface OwnMember {
 const lockKey = '/flotilla/members/lock';
 const lockTtlSeconds = 15;
 const lockPollMs = 100;
+/** The store refuses to remove a voter until the others have been connected for 5 s, so a refusal is retried. */
+const removalRetries = { count: 20, delayMs: 500 };
 const candidatePrefix = '/flotilla/members/candidates/';
 const candidateKey = ({ id }: Member): string => candidatePrefix + id.toString(16);
 
@@ -160,13 +170,18 @@ async function promote({ etcd, signal, checkLock }: LockedStore, learner: Member
   await etcd.kv.deleteRange({ key: candidateKey(learner) }, { signal });
 }
 
-async function dropMember({ etcd, signal, checkLock }: LockedStore, member: Member): Promise<void> {
+async function dropMember(store: LockedStore, member: Member, retries = removalRetries.count): Promise<void> {
+  const { etcd, clock, signal, checkLock } = store;
   await etcd.kv.deleteRange({ key: candidateKey(member) }, { signal });
   await checkLock();
   try {
     await etcd.cluster.memberRemove(member.id, { signal });
   } catch (error) {
     if (errorCodeOf(error) === 'ETCD_MEMBER_NOT_FOUND') return;
+    if (retries > 0 && errorMessageOf(error).includes('etcdserver: unhealthy cluster')) {
+      await sleep(clock, removalRetries.delayMs, signal);
+      return dropMember(store, member, retries - 1);
+    }
     // A member that removes itself may shut down before it responds, so the member list decides whether the removal
     // succeeded.
     const members = await etcd.cluster.memberList({ linearizable: true, signal });

@@ -38,9 +38,8 @@ const hubPort = 6445;
 export function extendMember(): Addition<PlannedMemberOptions> {
   return {
     options: {
-      // etcd's strict reconfiguration check is disabled because it lets a dead member block its own replacement.
-      // `membership/voters.ts` has its own safety checks.
-      'strict-reconfig-check': false,
+      // Servers join as learners. With etcd's check, a dead member would block its own replacement.
+      'check-learner-adds': false,
       'max-learners': 32,
       'follow-peer-urls': true,
       // Spare log segments reserve disk space for the store, because the pods on a server share its disk and may fill

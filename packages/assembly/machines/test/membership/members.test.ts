@@ -285,3 +285,17 @@ t.test("a store member's lag is reported only from 100 entries on", async (t) =>
   t.strictSame(await lagsAfter(90), [0, 0]);
   t.strictSame(await lagsAfter(20), [110, 0]);
 });
+
+t.test('removeMember waits for a store whose members have only just connected, but not for ever', async (t) => {
+  const { store, cluster, show } = await storeWith('a b c');
+  const { memberRemove } = cluster;
+  let refusals = 2;
+  cluster.memberRemove = (id) =>
+    refusals-- > 0
+      ? Promise.reject(new OperatingError('ETCD_UNAVAILABLE', 'etcdserver: unhealthy cluster'))
+      : memberRemove(id);
+  await removeMember(store, 'a');
+  t.equal(show(), 'b c');
+  refusals = Infinity;
+  await t.rejects(removeMember(store, 'b'), /unhealthy cluster/);
+});

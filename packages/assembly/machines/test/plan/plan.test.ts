@@ -150,7 +150,8 @@ t.test('the standard components are planned with the options that a cluster of m
   const policies = { 'policies-loaded-file': '/run/flotilla/policies-loaded' };
   const cases = {
     store: {
-      'strict-reconfig-check': false,
+      'strict-reconfig-check': undefined,
+      'check-learner-adds': false,
       'max-learners': 32,
       'follow-peer-urls': true,
       'spare-log-segments': 3,
