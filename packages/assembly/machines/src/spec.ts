@@ -64,6 +64,8 @@ export interface MachineSpec extends ClusterSpec {
   readonly interface: string;
   /** The addresses at which clients reach the machine through NAT. */
   readonly externalAddresses: readonly string[];
+  /** True if the pod network is Flotilla's, whatever CNI configuration the machine has. */
+  readonly ignoresCni: boolean;
   readonly virtualAddress: string | undefined;
   readonly config: MachineConfig;
   /**
@@ -88,6 +90,11 @@ export interface MachineSpecOptions extends Pick<ClusterSpec, 'stateDirectory'> 
   readonly datastore: Extract<StoreSpec, { type: 'external' }> | undefined;
   /** The machine's config. Default: the settings of a machine that has no config file. */
   readonly config?: MachineConfig;
+}
+
+/** containerd reads the CNI configuration itself, so only the sandbox can ignore it. */
+export function ignoresCni(record: MachineRecord): boolean {
+  return record.ignoresCni === true && record.runtime.type === 'sandbox';
 }
 
 export function machineSpec(record: MachineRecord, options: MachineSpecOptions): MachineSpec {
@@ -143,6 +150,7 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
     dnsAddress: ipAddressIn(serviceCidr, serviceOffsets.dns),
     interface: record.interface,
     externalAddresses,
+    ignoresCni: ignoresCni(record),
     virtualAddress,
     metricsPorts: {
       [`scheduler-${name}`]: metricsPorts.scheduler,

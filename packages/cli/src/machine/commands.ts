@@ -84,6 +84,7 @@ export function withSetUp(command: Command): Command {
       'IPv4 address at which clients reach this machine through NAT; may be repeated, and `none` removes all',
       gather,
     )
+    .option('--cni-plugins', "let the CNI configuration in /etc/cni/net.d replace Flotilla's pod network")
     .option('--node-name <name>', "name of this machine's node (default: the host name)")
     .addOption(
       new Option('--runtime <name>', 'container runtime for the pods (default: sandbox)').choices([

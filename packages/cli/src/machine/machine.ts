@@ -34,6 +34,7 @@ export interface SetUpFlags extends ServiceFlags {
   readonly nodeName?: string;
   readonly runtime?: 'sandbox' | 'containerd';
   readonly containerRuntimeEndpoint: string;
+  readonly cniPlugins?: boolean;
   readonly tlsSan?: readonly string[];
   readonly externalAddress?: readonly string[];
   /** The value of `--virtual-ip`. Only `init` and `restore` have this flag. */
@@ -82,6 +83,7 @@ export function machineFlags({
   address,
   nodeName,
   runtime: type,
+  cniPlugins,
   tlsSan,
   externalAddress,
   virtualIp,
@@ -94,6 +96,7 @@ export function machineFlags({
     tlsSans: tlsSan,
     runtime: type === 'containerd' ? { type, endpoint } : type && { type },
     ...(externalAddress && { externalAddresses: [...new Set(externalAddress)].filter((one) => one !== 'none') }),
+    ...(cniPlugins === true && { allowsCni: true }),
     ...(virtualIp !== undefined && { virtualIp }),
   };
 }

@@ -35,6 +35,11 @@ export interface MachineRecord {
   /** The addresses at which clients reach this machine through NAT. Absent if there are none. */
   readonly externalAddresses?: readonly string[];
   readonly runtime: { readonly type: 'sandbox' } | { readonly type: 'containerd'; readonly endpoint: string };
+  /**
+   * Keeps the sandbox from using a CNI configuration that it finds on the machine. Absent after `--cni-plugins`, and in
+   * records that are older than that flag, whose machines may depend on their plugins.
+   */
+  readonly ignoresCni?: true;
   readonly settings: ClusterSettings;
   /**
    * The `--initial-cluster` value of this machine's store member. Absent if the member bootstrapped the store at its

@@ -18,6 +18,8 @@ export interface MachineFlags {
   readonly address?: string | undefined;
   readonly nodeName?: string | undefined;
   readonly runtime?: MachineRecord['runtime'] | undefined;
+  /** The flag `--cni-plugins`: a CNI configuration on the machine replaces Flotilla's pod network. */
+  readonly allowsCni?: boolean | undefined;
   readonly tlsSans?: readonly string[] | undefined;
   readonly externalAddresses?: readonly string[] | undefined;
   /**
@@ -101,14 +103,15 @@ export async function newRecord(
     ...own,
     tlsSans: request.tlsSans ?? [],
     runtime: request.runtime ?? { type: 'sandbox' },
+    ...(request.allowsCni !== true && { ignoresCni: true }),
     settings: initialClusterSettings(request),
   };
   return withExternalAddresses(record, request);
 }
 
 /**
- * Applies the flags of a repeated `init` or `join` to the existing machine record. Only the addresses and the
- * certificate's SANs may change.
+ * Applies the flags of a repeated `init` or `join` to the existing machine record. Only the addresses, the
+ * certificate's SANs and `--cni-plugins` may change.
  * @throws OperatingError `PREFLIGHT_FAILED` if a flag would change anything else, or `ADDRESS_UNKNOWN`
  */
 export async function resumedRecord(record: MachineRecord, request: MachineRequest): Promise<MachineRecord> {
@@ -143,7 +146,11 @@ export async function resumedRecord(record: MachineRecord, request: MachineReque
   const own = (await ownAddresses())
     .filter(({ address }) => address !== virtualAddress)
     .find((one) => one.address === given || one.interface === given);
-  const resumed = withExternalAddresses({ ...record, tlsSans, runtime }, request);
+  const { ignoresCni: _, ...withCni } = record;
+  const resumed = withExternalAddresses(
+    { ...(request.allowsCni === true ? withCni : record), tlsSans, runtime },
+    request,
+  );
   if (!own || given === record.interface || own.address === record.address) return resumed;
   return { ...resumed, ...own, initialCluster: resumedCluster({ ...record, ...own }) };
 }

@@ -1,9 +1,10 @@
 /** Contains the container runtime checks of `init` and `join`, and their advice on choosing a runtime. */
 import { existsSync } from 'node:fs';
 import type { MachineRecord } from '@flotilla/cluster';
+import { cniConfigFile } from '@flotilla/network';
 import { tryUnpacking } from '@flotilla/oci';
 import { checkContainerd, listContainerdPods, readCniDirectories } from '@flotilla/runtime';
-import { cniPluginsProblem } from '../requirements.ts';
+import { cniDirectory, cniPluginsProblem } from '../requirements.ts';
 
 const defaultSocket = '/run/containerd/containerd.sock';
 const maxNamedPods = 3;
@@ -15,7 +16,7 @@ const maxNamedPods = 3;
  */
 export async function runtimeProblems(
   runtime: MachineRecord['runtime'],
-  { isResumed }: { readonly isResumed: boolean },
+  { isResumed, allowsCni = false }: { readonly isResumed: boolean; readonly allowsCni?: boolean },
 ): Promise<readonly string[]> {
   if (runtime.type !== 'containerd') {
     const failure = await tryUnpacking();
@@ -24,8 +25,15 @@ export async function runtimeProblems(
   const problem =
     (await checkContainerd(runtime.endpoint)) ??
     cniPluginsProblem(await readCniDirectories(runtime.endpoint)) ??
-    (isResumed ? undefined : await foreignPodsProblem(runtime.endpoint));
+    (isResumed ? undefined : await foreignPodsProblem(runtime.endpoint)) ??
+    (allowsCni ? undefined : foreignCniProblem());
   return problem === undefined ? [] : [`--runtime containerd: ${problem}`];
+}
+
+function foreignCniProblem(): string | undefined {
+  const file = cniConfigFile(cniDirectory);
+  if (file === undefined) return undefined;
+  return `the plugins of ${file} would replace Flotilla's pod network and its firewall rules: move that file away, or add --cni-plugins to use them`;
 }
 
 /**

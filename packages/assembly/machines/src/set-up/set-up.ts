@@ -45,6 +45,7 @@ import {
 } from './firewall-advice.ts';
 import { checkInit } from './init.ts';
 import { checkJoin, checkSharedSettings, claimFile, obtainCredentials, withLearner } from './join.ts';
+import { ignoresCni } from '../spec.ts';
 import { labelServer } from '../clients/server-label.ts';
 import { undoSetUp } from './leave.ts';
 import * as preflight from './preflight.ts';
@@ -163,6 +164,7 @@ async function checkMachine(
   { state, clock, report }: SetUpOptions,
 ): Promise<void> {
   const runtime = request.runtime ?? earlier?.runtime ?? { type: 'sandbox' };
+  const allowsCni = earlier ? earlier.ignoresCni !== true : request.allowsCni === true;
   const foundsStore = request.type === 'init' && !request.datastore;
   const ports = [
     ...preflight.requiredMachinePorts(requestedRole(request)),
@@ -174,7 +176,7 @@ async function checkMachine(
     // UDP ports are not checked on a resumed attempt, because the earlier attempt's VXLAN device may still hold its
     // port.
     ...(await preflight.portProblems(ports.filter(({ protocol }) => !earlier || protocol === 'tcp'))),
-    ...(await runtimeProblems(runtime, { isResumed: earlier !== undefined })),
+    ...(await runtimeProblems(runtime, { isResumed: earlier !== undefined, allowsCni })),
   ]);
   const warning = runtime.type === 'containerd' ? await checkRunc() : undefined;
   if (warning !== undefined) report(`warning: ${warning}`);
@@ -239,7 +241,13 @@ async function complete(options: SetUpOptions): Promise<void> {
   const record = requireRecord(state);
   await awaitNode(record, options);
   await publishAddresses(record, options);
-  const node = { kubeconfig: state.kubeconfigOf(nodeCredentialId), nodeName: record.nodeName, signal, waits };
+  const node = {
+    kubeconfig: state.kubeconfigOf(nodeCredentialId),
+    nodeName: record.nodeName,
+    ignoresCni: ignoresCni(record),
+    signal,
+    waits,
+  };
   if (record.origin === 'join') options.report(await checkPodNetwork(node).catch(blameFirewall(record)));
   // This check is skipped for a restore, which must not be rolled back just because restored objects block pod traffic.
   if (record.backupId === undefined) await checkPodServices(record, options);

@@ -13,6 +13,8 @@ export interface PodNetworkCheck extends Omit<WaitContext, 'clock'> {
   /** Path of the node's kubeconfig. */
   readonly kubeconfig: string;
   readonly nodeName: string;
+  /** True if the node uses no CNI configuration of the machine. Default: false. */
+  readonly ignoresCni?: boolean;
 }
 
 /**
@@ -30,8 +32,13 @@ const kubeletDialTimeoutMs = 1_000;
  * @throws OperatingError `POD_NETWORK_BLOCKED` if a node does not reply. The message names the nodes and the port to
  *   open.
  */
-export async function checkPodNetwork({ kubeconfig, nodeName, ...waiting }: PodNetworkCheck): Promise<string> {
-  const foreign = cniConfigFile(cniDirectory);
+export async function checkPodNetwork({
+  kubeconfig,
+  nodeName,
+  ignoresCni = false,
+  ...waiting
+}: PodNetworkCheck): Promise<string> {
+  const foreign = ignoresCni ? undefined : cniConfigFile(cniDirectory);
   if (foreign !== undefined) return `the pod network is left to the CNI plugins of ${foreign}, and was not checked`;
   const client = createApiClient({ ...(await loadKubeconfig(kubeconfig)), transport: 'rest' });
   const sockets = createSocketFactory([`--net=/run/netns/${probeNamespace}`]);

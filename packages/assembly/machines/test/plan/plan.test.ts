@@ -304,3 +304,11 @@ t.test("a worker's spec has no server role and no administrator, and adds nothin
   t.strictSame(machines, [{ name: 'one', address: '192.0.2.1', worker: { kubeletPort: 10250, certSans: [] } }]);
   t.strictSame([externalAddresses, discoversReplicas], [[], true]);
 });
+
+t.test("a machine's sandbox uses the CNI configuration on its disk only if its record allows that", async (t) => {
+  const directoryOf = (fields: Partial<MachineRecord>) =>
+    (planMachine({ ...workerRecord, ...fields }).find('kubelet')?.options as Record<string, unknown>)['cni-conf-dir'];
+  t.equal(directoryOf({ ignoresCni: true }), '');
+  t.equal(directoryOf({}), undefined);
+  t.equal(directoryOf({ ignoresCni: true, runtime: { type: 'containerd', endpoint: 'unix:///c' } }), undefined);
+});

@@ -272,6 +272,9 @@ t.test(
       t.strictSame(await resumedRecord(second, { type: 'init', address }), second);
     const moved = { ...serverRecord, initialCluster: 'one=https://192.0.2.1:2380' };
     t.strictSame(await resumedRecord(second, { type: 'init', address: '192.0.2.1' }), moved);
+    const guarded = { ...second, ignoresCni: true } as const;
+    t.strictSame(await resumedRecord(guarded, { type: 'init' }), guarded);
+    t.strictSame(await resumedRecord(guarded, { type: 'init', allowsCni: true }), second);
     const behindNat = await resumedRecord(second, { type: 'init', externalAddresses: ['203.0.113.7'] });
     t.strictSame(await resumedRecord(behindNat, { type: 'init' }), { ...second, externalAddresses: ['203.0.113.7'] });
     t.strictSame(await resumedRecord(behindNat, { type: 'init', externalAddresses: [] }), second);

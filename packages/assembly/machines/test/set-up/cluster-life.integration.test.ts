@@ -98,6 +98,7 @@ await t.test(
           ...serverRecord,
           settings,
           tlsSans: ['k8s.example'],
+          ignoresCni: true,
           initialCluster: 'one=https://192.0.2.1:2380',
           setUpAtMs: record.setUpAtMs,
         });

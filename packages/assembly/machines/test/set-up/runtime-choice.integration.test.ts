@@ -1,7 +1,8 @@
 /** Tests the containerd checks of `init` and `join`, and when they suggest using containerd. */
 import { onOwnSystem } from '../support/own-system.ts';
-import { mkdirSync, symlinkSync } from 'node:fs';
+import { mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import { createFiles } from '@flotilla/base/test/support/bench';
 import { coverDirectory, standIn } from '@flotilla/linux/test/support/own-machine';
 import { tryContainerdPod } from '@flotilla/runtime';
 import { refusal, startCriServer } from '@flotilla/runtime/test/support/cri-server';
@@ -50,6 +51,17 @@ t.test('containerd is refused if it looks for the CNI plugins in another directo
   t.equal(await tryContainerdPod(endpoint, signal), undefined);
   answers.RunPodSandbox = refusal('UNKNOWN', 'failed to find plugin "ptp"');
   t.match(await tryContainerdPod(endpoint, signal), 'failed to find plugin "ptp"');
+});
+
+t.test('containerd is refused if it would use a leftover CNI configuration', onOwnSystem, async (t) => {
+  coverDirectory(t, '/opt', { 'cni/bin/ptp': '', 'cni/bin/host-local': '', 'cni/bin/loopback': '' });
+  createFiles('/etc/cni/net.d', { '87-podman.conflist': '{}' });
+  t.teardown(() => rmSync('/etc/cni/net.d/87-podman.conflist'));
+  const { endpoint, answers } = await startCriServer(t);
+  answers.Status = () => ({ status: { conditions: [{ type: 'RuntimeReady', status: true }] } });
+  const runtime = { type: 'containerd', endpoint } as const;
+  t.match(await runtimeProblems(runtime, { isResumed: false }), [/87-podman.conflist.*--cni-plugins/]);
+  t.strictSame(await runtimeProblems(runtime, { isResumed: false, allowsCni: true }), []);
 });
 
 t.test('where SELinux is enforcing, a Node that systemd cannot run is a problem', onOwnSystem, async (t) => {

@@ -57,13 +57,13 @@ interface Attachment extends CniPod {
 export const ownCniFile = '10-flotilla.conflist';
 
 /**
- * Returns the path of the first CNI configuration file in lexical order, ignoring the file that the kubelet itself
- * writes. Returns undefined if there is none.
+ * Returns the path of the first CNI configuration file in lexical order, which is the one that containerd uses.
+ * Returns undefined if there is none, or if it is the file that the kubelet itself writes.
  */
 export function cniConfigFile(directory: string): string | undefined {
   const names = existsSync(directory) ? readdirSync(directory).sort() : [];
-  const name = names.find((one) => one !== ownCniFile && /\.(conf|conflist|json)$/.test(one));
-  return name && join(directory, name);
+  const name = names.find((one) => /\.(conf|conflist|json)$/.test(one));
+  return name === undefined || name === ownCniFile ? undefined : join(directory, name);
 }
 
 interface CniOptions extends CniSettings {

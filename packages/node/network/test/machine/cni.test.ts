@@ -31,18 +31,22 @@ void t.test('a CNI plugin type cannot refer to a program outside the plugin dire
   t.notOk(existsSync(join(root, 'outside.ran')));
 });
 
-t.test("cniConfigFile picks the first configuration in lexical order, but never the kubelet's own file", async (t) => {
-  const cases: readonly (readonly [readonly string[], string | undefined])[] = [
-    [['30-c.json', '20-b.conflist', '10-flotilla.conflist'], '20-b.conflist'],
-    [['05-a.conf.bak', '30-c.json'], '30-c.json'],
-    [['10-flotilla.conflist', 'README', 'aconf'], undefined],
-  ];
-  for (const [names, expected] of cases) {
-    const directory = createDirectory(t, Object.fromEntries(names.map((name) => [name, ''])));
-    t.equal(cniConfigFile(directory), expected && join(directory, expected));
-  }
-  t.equal(cniConfigFile(join(createDirectory(t), 'absent')), undefined);
-});
+t.test(
+  "cniConfigFile picks the first configuration in lexical order, unless that is the kubelet's own file",
+  async (t) => {
+    const cases: readonly (readonly [readonly string[], string | undefined])[] = [
+      [['30-c.json', '05-b.conflist', '10-flotilla.conflist'], '05-b.conflist'],
+      [['87-podman.conflist', '10-flotilla.conflist'], undefined],
+      [['05-a.conf.bak', '30-c.json'], '30-c.json'],
+      [['10-flotilla.conflist', 'README', 'aconf'], undefined],
+    ];
+    for (const [names, expected] of cases) {
+      const directory = createDirectory(t, Object.fromEntries(names.map((name) => [name, ''])));
+      t.equal(cniConfigFile(directory), expected && join(directory, expected));
+    }
+    t.equal(cniConfigFile(join(createDirectory(t), 'absent')), undefined);
+  },
+);
 
 /**
  * A fake CNI plugin that records its calls, and responds with the content of the file `NAME.result`. It fails while the
