@@ -29,6 +29,8 @@ const pollMs = { ready: 15_000, failed: 15_000, waiting: 2000 };
  * correction wrote.
  */
 const fieldManager = 'helm';
+/** Maximum size of a decompressed release record. Its Secret holds at most 1 MiB. */
+const recordMaxBytes = 64 * 1024 * 1024;
 
 /** The JSON output of `helm status`, `helm install` and `helm upgrade`. */
 interface HelmOutput {
@@ -192,7 +194,8 @@ export async function markKeptObjects(
     const encoded = record.data?.['release'];
     if (encoded === undefined) continue;
     // Helm stores gzipped JSON in base64, and the Secret adds a second layer of base64.
-    const stored = JSON.parse(gunzipSync(Buffer.from(atob(encoded), 'base64')).toString()) as HelmOutput;
+    const json = gunzipSync(Buffer.from(atob(encoded), 'base64'), { maxOutputLength: recordMaxBytes });
+    const stored = JSON.parse(json.toString()) as HelmOutput;
     const objects = objectsIn(stored.manifest ?? '');
     if (!objects.some(isKept)) continue;
     const manifest = objects.map((object) => `---\n${JSON.stringify(withKeepPolicy(object))}\n`).join('');
