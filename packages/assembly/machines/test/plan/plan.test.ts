@@ -307,7 +307,9 @@ t.test("a worker's spec has no server role and no administrator, and adds nothin
 
 t.test("a machine's sandbox uses the CNI configuration on its disk only if its record allows that", async (t) => {
   const directoryOf = (fields: Partial<MachineRecord>) =>
-    (planMachine({ ...workerRecord, ...fields }).find('kubelet')?.options as Record<string, unknown>)['cni-conf-dir'];
+    (planMachine({ ...workerRecord, ...fields }).find('kubelet')?.options as Record<string, unknown> | undefined)?.[
+      'cni-conf-dir'
+    ];
   t.equal(directoryOf({ ignoresCni: true }), '');
   t.equal(directoryOf({}), undefined);
   t.equal(directoryOf({ ignoresCni: true, runtime: { type: 'containerd', endpoint: 'unix:///c' } }), undefined);

@@ -133,7 +133,7 @@ t.test(
           body: hostOf(`${own}/${version}`, 'a', spec),
         });
       await apply('v2', { host: 'x' });
-      const { managedFields = [] } = (await client.patch(path('v2'), { spec: { port: '1' } })).json.metadata;
+      const { managedFields } = (await client.patch(path('v2'), { spec: { port: '1' } })).json.metadata;
       await client.patch(path('v2'), {
         metadata: { managedFields: managedFields.filter(({ manager }) => manager === 'mover') },
       });
