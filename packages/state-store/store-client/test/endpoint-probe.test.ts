@@ -18,6 +18,7 @@ const cases: readonly [string, StatusCode[][], string[]][] = [
 for (const [title, failures, expected] of cases) {
   t.test(`the endpoint probe ${title}`, async (t) => {
     const [clock, closing, moves] = [createManualClock(), new AbortController(), [] as string[]];
+    const reports: boolean[] = [];
     const respond = (status?: StatusCode) => (status ? Promise.reject(new RpcError(status, '')) : Promise.resolve());
     const all = failures.map((statuses, i) => ({
       name: String(i),
@@ -25,10 +26,10 @@ for (const [title, failures, expected] of cases) {
     }));
     const moveTo = ({ name }: Endpoint) => moves.push(name);
     const endpoints = { all, current: () => all[0], moveTo, moved: closing.signal, closed: closing.signal };
-    const probing = probeEndpoints(endpoints as unknown as Endpoints, clock);
+    const probing = probeEndpoints(endpoints as unknown as Endpoints, clock, (isServing) => reports.push(isServing));
     await clock.advance(1000);
     closing.abort();
     await probing;
-    t.strictSame(moves, expected);
+    t.strictSame({ moves, reports }, { moves: expected, reports: [title !== 'stays if no member serves'] });
   });
 }

@@ -83,7 +83,7 @@ t.test(
   'an invalid or unsupported EgressSelectorConfiguration is rejected with a message that names the problem',
   async (t) => {
     const refusals: readonly (readonly [string, RegExp])[] = [
-      ['kind: Pod', /egress.yaml: .*kind must be EgressSelectorConfiguration/],
+      ['kind: Pod', /egress.yaml:1: kind must be EgressSelectorConfiguration/],
       [configured('uds: { udsName: /a }, tcp: { url: http://b }'), /uds or tcp, and not both/],
       [configured('tcp: { url: "http://b", tlsConfig: { caBundle: /nowhere } }'), /\/nowhere/],
       [
