@@ -8,9 +8,9 @@ import type * as Client from '../src/client.ts';
 // Load the bundled build, because `startCluster` expects the worker thread's script next to its own file.
 const load = createRequire(import.meta.url);
 const { startCluster } = load('../../cli/dist/bundle/cluster.cjs') as { readonly startCluster: typeof StartCluster };
-const { configMaps, isConflict, isLeaderFenced, isUnreachable, leases, pods, secrets, withFaults } = load(
-  '../../cli/dist/bundle/client.cjs',
-) as typeof Client;
+const library = load('../../cli/dist/bundle/client.cjs') as typeof Client;
+const { configMaps, leases, pods, secrets, isConflict, isLeaderFenced, isUnreachable } = library;
+const { conversion, customResource, operatorManifests, withFaults } = library;
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const labels = { app: 'web' };
@@ -138,6 +138,86 @@ t.test('a test cluster makes things go wrong', async (t) => {
     });
     await until(() => failed.size === 2);
     await t.rejects(replica.stop(), { code: 'MISSING_PERMISSION', message: /cannot list resource "secrets"/ });
+  });
+
+  await t.test('an operator starts without a namespace that was deleted, and resumes it later', async (t) => {
+    const [kept, deleted] = [await cluster.namespace(), await cluster.namespace()];
+    const seen = new Set<string>();
+    const operator = {
+      name: 'tenants',
+      kind: secrets,
+      namespaces: [kept.name, deleted.name],
+      leaseTtlSeconds: 2,
+      logger,
+      reconcile: async ({ metadata }: Client.Secret) => void seen.add(metadata.name ?? ''),
+    };
+    const secret = (name: string) => ({ apiVersion: 'v1', kind: 'Secret', metadata: { name } });
+    const first = await cluster.runOperator(operator);
+    await kept.apply(secret('before'));
+    await until(() => seen.has('before'));
+    const [second, third] = [await cluster.runOperator(operator), await cluster.runOperator(operator)];
+    await deleted.delete();
+    await first.stop();
+    await kept.apply(secret('during'));
+    await until(() => seen.has('during'));
+    await t.resolves(third.stop(), 'a call in the deleted namespace is not a missing permission');
+
+    await cluster.namespace(deleted.name);
+    await cluster.apply(...operatorManifests(operator, { image: 'i' }).filter(({ kind }) => kind?.startsWith('Role')));
+    await deleted.apply(secret('after'));
+    await until(() => seen.has('after'));
+    await second.stop();
+  });
+
+  await t.test('a conversion fails if its function returns nothing', async (t) => {
+    const served = { served: true, schema: { openAPIV3Schema: { type: 'object' } } } as const;
+    const kind = customResource({
+      apiVersion: 'apiextensions.k8s.io/v1',
+      kind: 'CustomResourceDefinition',
+      metadata: { name: 'sites.example.com' },
+      spec: {
+        group: 'example.com',
+        scope: 'Namespaced',
+        names: { kind: 'Site', plural: 'sites' },
+        versions: [
+          { ...served, name: 'v2', storage: true },
+          { ...served, name: 'v1', storage: false },
+        ],
+      },
+    });
+    const old = customResource(kind.definition, 'v1');
+    const nothing = () => undefined as never;
+    const convert = [conversion(old, kind, { toHub: nothing, fromHub: nothing })];
+    const replica = await cluster.runOperator({
+      name: 'sites',
+      kind,
+      convert,
+      logger,
+      reconcile: async () => undefined,
+    });
+    const site = (name: string) => ({ kind: 'Site', metadata: { namespace: 'default', name } }) as const;
+    await cluster.apply({ ...site('new'), apiVersion: 'example.com/v2' });
+    const oldSites = cluster.client.resource(old);
+    await t.rejects(oldSites.get(site('new').metadata), /fromHub must return the fields/);
+    await t.rejects(oldSites.create({ ...site('old'), apiVersion: 'example.com/v1' }), /toHub must return the fields/);
+    await cluster.client.resource(kind).delete(site('new').metadata);
+    await replica.stop();
+  });
+
+  await t.test('the methods reject options that they do not have', async (t) => {
+    const scope = await cluster.namespace();
+    const options = { namespace: 'a' };
+    const calls = [
+      [cluster.ready, options],
+      [cluster.ready, { timeoutMs: '5s' }],
+      [cluster.ready, { timeoutMs: 1 }, 'node/node-1'],
+      [cluster.ready, ['pod/absent']],
+      [scope.report, options],
+      [scope.failPods, { app: 'none' }, 'crash', options],
+      [cluster.namespace, 'labeled', { labels }],
+      [cluster.snapshot, options],
+    ] as unknown as readonly [(...given: unknown[]) => Promise<unknown>, ...unknown[]][];
+    for (const [method, ...given] of calls) await t.rejects(method(...given), { code: 'INVALID_OPTIONS' });
   });
 
   await t.test('webhooks survive the loss of one replica, and fail closed without any', async (t) => {

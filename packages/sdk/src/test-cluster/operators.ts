@@ -5,11 +5,12 @@
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net';
 import type { KubeObject } from '@flotilla/api';
-import { type ApiClient, isForbidden, isNotFound, withFaults } from '@flotilla/api-client';
+import { type ApiClient, isNotFound, withFaults } from '@flotilla/api-client';
 import { type ControllerDefinition, operatorManifests, runController } from '@flotilla/api-client/controller';
 import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
 import { OperatingError, joinSockets } from '@flotilla/base';
 import type { OperatorReplica, Scope } from './api.ts';
+import { trackDenials } from './denials.ts';
 import { pollUntil } from './polling.ts';
 
 interface OperatorHost {
@@ -49,7 +50,7 @@ export function createOperators(host: OperatorHost): Operators {
       for (const one of new Set([leaseNamespace, ...namespaces])) await ensureNamespace(host.connection, one);
       await host.apply(...manifests.filter(({ kind }) => kind !== 'Deployment' && kind !== 'Namespace'));
       const client = await connectAsAccount(host, { namespace: leaseNamespace, name });
-      const { ready, ...started } = startReplica(operator, client, proxy);
+      const { ready, ...started } = startReplica(operator, { own: client, proxy, connection: host.connection });
       const replica: OperatorReplica = { ...started, stop: () => (running.delete(replica), started.stop()) };
       running.add(replica);
       await ready.catch(async (error: unknown) => {
@@ -88,14 +89,18 @@ async function connectAsAccount(host: OperatorHost, account: { readonly namespac
   return client;
 }
 
-function startReplica<T extends KubeObject>(operator: ControllerDefinition<T>, own: ApiClient, proxy: WebhookProxy) {
-  /** The calls that RBAC has denied, and has not allowed since. */
-  const denials = new Map<string, string>();
-  const { client, clock, ...faults } = withFaults(own, ({ verb, ref }, error) => {
-    const key = [verb, ref.group, ref.resource, ref.subresource, ref.namespace].join();
-    if (isForbidden(error) && / cannot \w+ resource /.test(error.message)) denials.set(key, error.message);
-    else if (error === undefined) denials.delete(key);
-  });
+interface ReplicaHost extends Pick<OperatorHost, 'connection'> {
+  /** The client of the ServiceAccount. */
+  readonly own: ApiClient;
+  readonly proxy: WebhookProxy;
+}
+
+function startReplica<T extends KubeObject>(
+  operator: ControllerDefinition<T>,
+  { own, proxy, connection }: ReplicaHost,
+) {
+  const denials = trackDenials(connection);
+  const { client, clock, ...faults } = withFaults(own, denials.record);
   const endings = new Set<() => void>();
   const tracked =
     <A extends readonly unknown[]>(start: (...options: A) => () => void) =>
@@ -136,8 +141,9 @@ function startReplica<T extends KubeObject>(operator: ControllerDefinition<T>, o
       for (const end of endings) end();
       const [outcome] = await ended;
       if (outcome.status === 'rejected') throw outcome.reason;
-      if (denials.size === 0) return;
-      const lines = [`the roles of ${operator.name} lack a rule; add it to "permissions":`, ...denials.values()];
+      const messages = await denials.list();
+      if (messages.length === 0) return;
+      const lines = [`the roles of ${operator.name} lack a rule; add it to "permissions":`, ...messages];
       throw new OperatingError('MISSING_PERMISSION', lines.join('\n  '));
     },
   };

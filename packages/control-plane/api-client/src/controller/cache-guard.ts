@@ -1,6 +1,7 @@
 /**
  * Keeps a replica that can't fill its caches from blocking one that can. As a leader, it gives way. As a standby, it is
- * not ready, and after giving way it doesn't campaign until it can list and watch again.
+ * not ready, and after giving way it doesn't campaign until it can list and watch again. A namespace that is missing or
+ * being deleted is not a problem: its caches count as empty.
  */
 import type { KubeObject } from '@flotilla/api';
 import { type Clock, type Logger, errorMessageOf, sleep, timeoutSignal, withAnySignal } from '@flotilla/base';
@@ -8,6 +9,7 @@ import type { ApiClient, InNamespace, ResourceType } from '../client/client.ts';
 import type { InformerOptions } from '../informer/informer.ts';
 import { isForbidden, isNotFound, isUnauthorized } from '../transport/errors.ts';
 import type { Selectors } from '../transport/transport.ts';
+import { type MissingNamespaces, trackMissingNamespaces } from './missing-namespaces.ts';
 import type { ControllerSetup, ControllerTerm } from './term.ts';
 
 /** A collection that a controller caches. */
@@ -36,6 +38,7 @@ interface GuardOptions {
   readonly client: ApiClient;
   /** The collections that are known before the first term. */
   readonly declared: readonly CacheSource[];
+  readonly leaseNamespace: string;
   readonly syncTimeoutMs: number;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -45,14 +48,18 @@ const checkTimeoutMs = 10_000;
 const recheckMs = 30_000;
 const retryMs = 2000;
 
-export function createCacheGuard({ client, declared, syncTimeoutMs, clock, logger }: GuardOptions): CacheGuard {
+export function createCacheGuard(options: GuardOptions): CacheGuard {
+  const { client, declared, syncTimeoutMs, clock, logger } = options;
+  const missing = trackMissingNamespaces(options);
   /** The collection because of which this replica last gave way. */
   let failed: readonly CacheSource[] = [];
   let problem: CacheProblem | undefined =
     declared.length === 0 ? undefined : { message: 'the permissions have not been checked yet', isRefusal: true };
 
   const check = async (signal: AbortSignal): Promise<void> => {
-    const problems = await Promise.all([...failed, ...declared].map((source) => findProblem(client, source, signal)));
+    const problems = await Promise.all(
+      [...failed, ...declared].map((source) => findProblem(source, { client, missing, signal })),
+    );
     if (signal.aborted) return;
     const found = problems.find((one) => one?.isRefusal) ?? problems.find((one) => one !== undefined);
     if (found?.isRefusal && found.message !== problem?.message) logger.warn('not ready', { reason: found.message });
@@ -74,7 +81,7 @@ export function createCacheGuard({ client, declared, syncTimeoutMs, clock, logge
       // An API server that is starting may forbid a call by mistake, so a refusal is confirmed after a pause.
       const confirm = async (signal: AbortSignal): Promise<void> => {
         await sleep(clock, retryMs, signal);
-        const found = await findProblem(client, source, signal);
+        const found = await findProblem(source, { client, missing, signal });
         if (found?.isRefusal) resign(found);
       };
       const onFailure = (error: unknown): void => {
@@ -82,7 +89,12 @@ export function createCacheGuard({ client, declared, syncTimeoutMs, clock, logge
         lastFailure = errorMessageOf(error);
         if (isForbidden(error)) term.tasks.run(`permission check of ${kind.plural}`, confirm);
       };
-      const informer = term.informer(kind, { ...own, onFailure });
+      const isCollectionGone = async (error: unknown, signal: AbortSignal): Promise<boolean> =>
+        isForbidden(error) && (await missing.lookUp(source.namespace, signal)) === 'missing';
+      const informer = term.informer(kind, { ...own, onFailure, isCollectionGone });
+      informer.onChange({
+        relisted: () => term.tasks.run('namespace check', (signal) => missing.noteReadable(source.namespace, signal)),
+      });
       term.tasks.run(`sync deadline of ${kind.plural}`, async (signal) => {
         await sleep(clock, syncTimeoutMs, signal);
         const late = `the cache of ${kind.plural} has not synced within ${syncTimeoutMs} ms (cacheSyncTimeoutMs)`;
@@ -107,11 +119,16 @@ export function createCacheGuard({ client, declared, syncTimeoutMs, clock, logge
   };
 }
 
+interface CheckContext {
+  readonly client: ApiClient;
+  readonly missing: MissingNamespaces;
+  readonly signal: AbortSignal;
+}
+
 /** Lists one object of a collection, and then watches the collection for at most a second. */
 async function findProblem(
-  client: ApiClient,
   { kind, namespace, fieldSelector }: CacheSource,
-  stopped: AbortSignal,
+  { client, missing, signal: stopped }: CheckContext,
 ): Promise<CacheProblem | undefined> {
   const resource = client.resource(kind);
   let verb = 'list';
@@ -122,10 +139,13 @@ async function findProblem(
       verb = 'watch';
       const events = resource.watch({ ...scope, resourceVersion, allowWatchBookmarks: true, timeoutSeconds: 1 });
       for await (const _ of events) break;
+      await missing.noteReadable(namespace, signal);
     });
     return undefined;
   } catch (error) {
-    const isRefusal = isForbidden(error) || isUnauthorized(error) || isNotFound(error);
+    const state = isForbidden(error) ? await missing.lookUp(namespace, stopped) : undefined;
+    if (state === 'missing') return undefined;
+    const isRefusal = state === 'present' || isUnauthorized(error) || isNotFound(error);
     return { message: `failed to ${verb} ${kind.plural}: ${errorMessageOf(error)}`, isRefusal };
   }
 }

@@ -1,5 +1,5 @@
 /** Derives an operator's roles from the kinds that it declares. */
-import { type KubeObject, events, leases, secrets } from '@flotilla/api';
+import { type KubeObject, events, leases, namespaces as namespaceKind, secrets } from '@flotilla/api';
 import type { ResourceType } from '../client/client.ts';
 import { defaultLeaseNamespace } from '../election/election.ts';
 import { bundleHolders } from '../webhooks/ca-bundles.ts';
@@ -65,7 +65,10 @@ function hasOwnStatus(kind: ResourceType): boolean {
 function libraryGrants<T extends KubeObject>(operator: ControllerDefinition<T>, installation: Installation): Grant[] {
   const holders = bundleHolders(operator, installation);
   const secret = holders.length > 0 ? [{ kind: secrets, ...certificateSecretOf(installation) }] : [];
+  const others = watchedNamespaces(operator)?.filter((name) => name !== installation.namespace) ?? [];
   return [
+    // A Role would be deleted with its namespace, just when the operator must find out that the namespace is gone.
+    ...others.map((name) => ({ kind: namespaceKind, name, verbs: ['get'] })),
     { kind: leases, namespace: installation.namespace, verbs: ['create'] },
     ...[{ kind: leases, ...installation }, ...secret, ...holders].map((one) => ({ ...one, verbs: ['get', 'update'] })),
   ];

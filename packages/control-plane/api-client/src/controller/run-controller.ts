@@ -134,7 +134,7 @@ async function runReplica<T extends KubeObject>(
     if (client !== source) cleanups.push(() => client.close());
     const common = { client, clock, logger };
     const declared = reconciler ? cacheSources(reconciler) : [];
-    const guard = standalone?.createCacheGuard({ ...common, declared, syncTimeoutMs });
+    const guard = standalone?.createCacheGuard({ ...common, declared, leaseNamespace, syncTimeoutMs });
     const replica = { ...common, installation: lease, defaultHost: defaultListenHost() };
     const webhooks = reconciler && (await standalone?.serveWebhooks(reconciler, replica));
     if (webhooks) cleanups.push(() => webhooks.close());

@@ -50,6 +50,11 @@ export interface InformerOptions<T extends KubeObject> extends Selectors, InName
   readonly hints?: ReadHints | undefined;
   /** Called after each failed list or watch, before it is retried. */
   readonly onFailure?: ((error: unknown) => void) | undefined;
+  /**
+   * Returns true if a list or watch failed because the collection is gone. The cache is then empty and synced, and the
+   * list is retried without a warning. @internal
+   */
+  readonly isCollectionGone?: ((error: unknown, signal: AbortSignal) => Promise<boolean>) | undefined;
   readonly clock?: Clock;
   readonly randomness?: Randomness;
   readonly logger?: LogSink;

@@ -35,6 +35,7 @@ export interface ReflectorOptions<T extends KubeObject> extends Selectors, InNam
   readonly hints?: ReadHints | undefined;
   readonly sink: ReflectorSink<T>;
   readonly onFailure?: ((error: unknown) => void) | undefined;
+  readonly isCollectionGone?: ((error: unknown, signal: AbortSignal) => Promise<boolean>) | undefined;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: LogSink;
@@ -61,6 +62,8 @@ const catchUpMs = 1000;
 const catchUpMsPerObject = 0.2;
 /** The number of objects in one page of a list, the same as in client-go. */
 const pageSize = 500;
+/** The interval at which a collection that is gone is listed again. */
+const goneRetryMs = 5000;
 
 // oxlint-disable-next-line max-lines-per-function -- one list-and-watch loop
 export function createReflector<T extends KubeObject>(options: ReflectorOptions<T>): Reflector {
@@ -76,6 +79,8 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
   let interruption = new AbortController();
   let version: string | undefined;
   let isListing = false;
+  /** True from the failure for which `isCollectionGone` emptied the sink until the next successful list. */
+  let isGone = false;
   /** The store revision that `catchUp` has requested, or 0 if there is no such request. */
   let wanted = 0;
 
@@ -128,7 +133,7 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
     const list = await listAll(signal).finally(() => (isListing = false));
     if (signal.aborted) return;
     guarded(() => sink.replace(list));
-    version = list.resourceVersion;
+    [isGone, version] = [false, list.resourceVersion];
   };
 
   const watchOnce = async (signal: AbortSignal): Promise<void> => {
@@ -158,6 +163,12 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
       logger.debug('resuming the watch', { resource: resource.type.plural, reason: errorMessageOf(failure) });
   };
 
+  const waitAsEmpty = async (signal: AbortSignal): Promise<void> => {
+    if (!isGone) sink.replace({ items: [], resourceVersion: '0', continue: '' });
+    [isGone, version] = [true, undefined];
+    await sleep(clock, goneRetryMs, signal);
+  };
+
   const isSinkFailure = (error: unknown): boolean => error instanceof Error && sinkFailures.has(error);
 
   return {
@@ -173,6 +184,10 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
           else await watchOnce(either);
         } catch (error) {
           if (isSinkFailure(error)) throw error;
+          if (options.isCollectionGone && (await options.isCollectionGone(error, either))) {
+            await waitAsEmpty(either);
+            continue;
+          }
           if (either.aborted) continue;
           const delayMs = backoff.nextMs();
           const fields = {

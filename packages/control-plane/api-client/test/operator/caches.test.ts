@@ -1,5 +1,5 @@
 /** Tests what a controller caches, and what it does when it can't. */
-import { ApiError, configMaps, secrets } from '@flotilla/api';
+import { ApiError, configMaps, namespaces, secrets } from '@flotilla/api';
 import { createMemoryServer, withFaults } from '@flotilla/api-client';
 import { type ControllerDefinition, runController } from '@flotilla/api-client/controller';
 import { type LogFields, createManualClock, silentLogger } from '@flotilla/base';
@@ -12,6 +12,8 @@ const map = (namespace: string, name: string, data = {}) => ({
   metadata: { namespace, name },
   data,
 });
+
+const forbidden = () => new ApiError({ code: 403, reason: 'Forbidden', message: 'no Role' } as ApiError['status']);
 
 function startBench(t: Test) {
   const clock = createManualClock();
@@ -114,6 +116,57 @@ t.test('a list of namespaces is watched one by one, and has one cache with its i
   });
   t.strictSame(Object.fromEntries(seen), { 'a/one': 'a,b', 'a/broken': 'a,b', 'b/one': 'a,b' });
 });
+
+for (const state of ['absent', 'terminating'] as const) {
+  t.test(`a listed namespace that is ${state} counts as empty until its Role returns`, async (t) => {
+    const { clock, server, maps, start } = startBench(t);
+    const admin = server.client().resource(namespaces);
+    const b = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'b' } };
+    if (state === 'terminating') {
+      await admin.create(b);
+      await admin.delete({ name: 'b' });
+    }
+    await maps.create(map('a', 'one'));
+    let hasRole = false;
+    server.intercept = ({ ref }) => {
+      if (ref.namespace === 'b' && !hasRole) throw forbidden();
+    };
+    const options = { namespaces: ['a', 'b'], owns: [secrets], cacheSyncTimeoutMs: 20_000 };
+    const [leader, standby] = [await start(options), await start(options)];
+    await clock.advance(60_000);
+    t.same([...leader.reconciled], ['a/one']);
+    t.same([await leader.isReady(), await standby.isReady()], [true, true]);
+    for (const { lines } of [leader, standby]) {
+      t.equal(lines.filter(({ namespace }) => namespace === 'b').length, 1, 'the namespace is named once');
+      t.notOk(lines.some(({ reason }) => reason !== undefined));
+    }
+
+    if (state === 'absent') await admin.create(b);
+    hasRole = true;
+    await maps.create(map('b', 'two'));
+    await clock.advance(6000);
+    t.same([...leader.reconciled], ['a/one', 'b/two']);
+  });
+}
+
+for (const [title, isDenied] of [
+  ['that exists', false],
+  ['that it may not get', true],
+] as const) {
+  t.test(`a leader gives way if it may not list in a namespace ${title}`, async (t) => {
+    const { clock, server, start } = startBench(t);
+    const b = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'b' } };
+    if (!isDenied) await server.client().resource(namespaces).create(b);
+    server.intercept = ({ ref }) => {
+      if (ref.namespace === 'b' || (isDenied && ref.resource === 'namespaces')) throw forbidden();
+    };
+    const { lines, isReady } = await start({ namespaces: ['a', 'b'] });
+    await clock.advance(5000);
+    const { reason } = lines.find(({ message }) => message === 'giving up the leadership') ?? {};
+    t.match(reason, 'failed to list configmaps');
+    t.notOk(await isReady());
+  });
+}
 
 t.test('runController names each option that is unknown or malformed', async (t) => {
   const index = () => [];

@@ -125,6 +125,7 @@ t.test('the roles of an operator have only what its kinds need', (t) => {
       );
   t.strictSame(rulesOf({ namespaces: ['a', 'b'], permissions: [{ kind: nodes, verbs: ['get'] }] }), [
     '* nodes get',
+    '* namespaces b get',
     'a configmaps get,list,watch',
     'a events create,patch',
     'a leases create',

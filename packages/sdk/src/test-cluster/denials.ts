@@ -1,0 +1,37 @@
+/** Collects the calls of an operator that RBAC has denied, and has not allowed since. */
+import type { KubeObject } from '@flotilla/api';
+import { isForbidden, type withFaults } from '@flotilla/api-client';
+import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
+
+interface Denials {
+  readonly record: NonNullable<Parameters<typeof withFaults>[1]>;
+  /** Returns the messages of the denials. Those in a namespace that was deleted, along with its Role, are left out. */
+  list(): Promise<readonly string[]>;
+}
+
+export function trackDenials(connection: KubeConnection): Denials {
+  const denials = new Map<string, Promise<string | undefined>>();
+  return {
+    record({ verb, ref }, error) {
+      const key = [verb, ref.group, ref.resource, ref.subresource, ref.namespace].join();
+      if (error === undefined) denials.delete(key);
+      if (!isForbidden(error) || !/ cannot \w+ resource /.test(error.message)) return;
+      // A denial still counts if its namespace is deleted later.
+      const judge = async (earlier: Promise<string | undefined> | undefined): Promise<string | undefined> =>
+        (await earlier) ?? (ref.namespace && (await isMissing(connection, ref.namespace)) ? undefined : error.message);
+      denials.set(key, judge(denials.get(key)));
+    },
+    list: async () => (await Promise.all(denials.values())).filter((message) => message !== undefined),
+  };
+}
+
+/** Returns true if the namespace is absent or being deleted, and false if it is active or the lookup fails. */
+async function isMissing(connection: KubeConnection, namespace: string): Promise<boolean> {
+  const path = `/api/v1/namespaces/${encodeURIComponent(namespace)}`;
+  try {
+    const answer = await connection.send({ method: 'GET', path });
+    return answer.status === 404 || (bodyOrThrow(answer) as KubeObject).metadata.deletionTimestamp !== undefined;
+  } catch {
+    return false;
+  }
+}
