@@ -116,6 +116,7 @@ export {
   type ManifestOptions,
   type Permission,
   type QueueOptions,
+  type ReadonlyApiClient,
   type ReconcileContext,
   type ReconcilerOptions,
   type SelectedKind,

@@ -6,6 +6,7 @@ export type { Credentials } from '../credentials/context-credentials.ts';
 export { type CredentialSources, findCredentials } from '../credentials/find-credentials.ts';
 export type { AdmissionContext, Denial } from '../webhooks/admission.ts';
 export { type ConvertedFields, type VersionConversion, conversion } from '../webhooks/conversion.ts';
+export type { ReadonlyApiClient } from '../webhooks/readonly-client.ts';
 export type { WebhookOptions } from '../webhooks/server.ts';
 export { type StatusCondition, conditionsSchema, mergeConditions } from './conditions.ts';
 export type { EndpointAddress } from './endpoints.ts';

@@ -1,15 +1,15 @@
 /** Answers AdmissionReviews with a controller's `validate` and `mutate`. A function that throws denies the request. */
 import { type KubeObject, deepEqual } from '@flotilla/api';
 import { type JsonObject, type Logger, errorMessageOf, isRecord } from '@flotilla/base';
-import type { ApiClient } from '../client/client.ts';
+import type { ReadonlyApiClient } from './readonly-client.ts';
 
 /** The second argument of `validate` and `mutate`. */
 export interface AdmissionContext<T extends KubeObject> {
   /** The stored object, or undefined if the request creates the object. */
   readonly old: T | undefined;
   readonly user: { readonly username?: string; readonly groups?: readonly string[] };
-  /** A client for reads. Write nothing: the request may be a dry run, or may still fail. */
-  readonly client: ApiClient;
+  /** A client that can only read, because the request may be a dry run, or may still fail. */
+  readonly client: ReadonlyApiClient;
   readonly logger: Logger;
   /** A signal that is aborted when the API server stops waiting. */
   readonly signal: AbortSignal;

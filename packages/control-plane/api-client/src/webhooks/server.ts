@@ -19,11 +19,12 @@ import {
 } from '@flotilla/base';
 import type { ApiClient, ResourceType } from '../client/client.ts';
 import { describeFailure } from '../work-queue/workers.ts';
-import { type AdmissionFunctions, reviewAdmission } from './admission.ts';
+import { type AdmissionContext, type AdmissionFunctions, reviewAdmission } from './admission.ts';
 import { bundleHolders } from './ca-bundles.ts';
 import { createCertificateKeeper } from './certificate-keeper.ts';
 import { type VersionConversion, reviewConversion } from './conversion.ts';
 import { type Installation, certificateSecretOf, defaultWebhookPort, webhookTimeoutSeconds } from './names.ts';
+import { createReadonlyClient } from './readonly-client.ts';
 
 /** The settings of `validate`, `mutate` and `convert`. */
 export interface WebhookOptions {
@@ -76,10 +77,11 @@ export async function serveWebhooks<T extends KubeObject>(
   const holders = bundleHolders(operator, installation);
   if (holders.length === 0) return undefined;
   const { host = replica.defaultHost, port: wantedPort = defaultWebhookPort, ...settings } = operator.webhooks ?? {};
+  const context = { client: createReadonlyClient(client), logger };
   const reviews = createTaskGroup();
   // The idle timeout outlasts the API server's, which could otherwise send a review on a connection that is closing.
   const server = createServer({ handshakeTimeout: tlsHandshakeTimeoutMs, keepAliveTimeout: 120_000 }, (...exchange) =>
-    reviews.run('review', () => respond(operator, replica, ...exchange)),
+    reviews.run('review', () => respond(operator, context, ...exchange)),
   );
   const connections = limitConnections(server, { name: 'webhooks', logger });
   try {
@@ -123,7 +125,7 @@ export async function serveWebhooks<T extends KubeObject>(
 /** Answers one request, and resolves when the response is sent. Never rejects. */
 async function respond<T extends KubeObject>(
   operator: Operator<T>,
-  { client, logger }: Replica,
+  { client, logger }: Pick<AdmissionContext<T>, 'client' | 'logger'>,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {

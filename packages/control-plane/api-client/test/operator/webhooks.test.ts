@@ -47,13 +47,13 @@ async function startBench(t: Test) {
   const readBundle = async () => atob((await configurations.get({ name })).webhooks?.[0]?.clientConfig.caBundle ?? '');
   const advanceUntil = (holds: () => boolean | Promise<boolean>) =>
     until(async () => (await manual.advance(1000), await holds()));
-  const start = async () => {
+  const start = async (options: Partial<typeof operator> = {}) => {
     const { client, ...faults } = withFaults(server.client());
     const stop = new AbortController();
     let port = 0;
     const webhooks = { port: 0, certificateLifetimeMs: 900_000, onReady: (ready: number) => (port = ready) };
     const common = { endpoints: false, logger: silentLogger, signal: stop.signal } as const;
-    const running = runController({ ...operator, ...common, client, clock, webhooks });
+    const running = runController({ ...operator, ...options, ...common, client, clock, webhooks });
     t.teardown(() => (stop.abort(), running));
     await advanceUntil(() => port !== 0);
     /** Posts a review as an API server would, trusting only the current `caBundle`. */
@@ -81,6 +81,20 @@ t.test('validate and mutate answer reviews, and fail closed', async (t) => {
   const { patch = '' } = await post('/mutate', { object: map({ a: '' }) });
   const metadata = { name: 'a', labels: { 'a/b': 'c' } };
   t.same(applyJsonPatch(map({ a: '' }), JSON.parse(atob(patch))), { apiVersion: 'v1', kind: 'ConfigMap', metadata });
+});
+
+t.test('the client of a webhook reads, but refuses to write', async (t) => {
+  const { admin, start } = await startBench(t);
+  const { post } = await start({
+    async validate(object, { client }) {
+      await client.resource(secrets).get(secret);
+      // @ts-expect-error: the client has no verbs that write
+      await client.resource(configMaps).create(object);
+    },
+  });
+  const answer = await post('/validate', { object: map({}, { namespace: 'default' }) });
+  t.match(answer, { allowed: false, status: { message: 'the client of a webhook is read-only' } });
+  t.same((await admin.resource(configMaps).list()).items, []);
 });
 
 t.test('the caBundle covers every replica throughout a renewal, also one that lags', async (t) => {
