@@ -95,6 +95,11 @@ function findProblems<T extends KubeObject>(plan: Plan<T>): readonly string[] {
     ...unless(Number.isSafeInteger(replicas) && replicas >= 0, 'replicas: expected a whole number'),
     ...unless(webhookUrl === undefined || /^https:\/\/[^?#]+$/.test(webhookUrl), 'webhookUrl: expected https://HOST'),
     ...unless(serviceName.test(installation.name), `name: "${installation.name}" is not a valid name for a Service`),
+    // `runController` takes an empty namespace for all namespaces, but an unset variable must not widen the roles.
+    ...unless(
+      operator.namespace !== '',
+      'namespace: "" is not the name of a namespace; for cluster-wide roles, leave the option out',
+    ),
     ...unless(
       Boolean(operator.leaseNamespace || watched),
       'set "leaseNamespace" to the namespace in which the operator runs',

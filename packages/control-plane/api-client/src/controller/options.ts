@@ -4,8 +4,10 @@ import { OperatingError, findUnknownOptions, isRecord } from '@flotilla/base';
 import type { ResourceType } from '../client/client.ts';
 import { defaultLeaseNamespace } from '../election/election.ts';
 import { namespaceIndex } from '../informer/indexer.ts';
+import type { Selectors } from '../transport/transport.ts';
 import { findConversionProblems } from '../webhooks/conversion.ts';
-import { certificateLifetimeMinMs } from '../webhooks/names.ts';
+import { certificateLifetimeMinMs, defaultWebhookPort } from '../webhooks/names.ts';
+import { podEndpointPort } from './endpoints.ts';
 import type { ReconcilerOptions } from './reconciler.ts';
 import type { ControllerOptions, SetupOptions } from './run-controller.ts';
 import { selectedKinds, watchedNamespaces } from './triggers.ts';
@@ -101,8 +103,10 @@ function findReconcilerProblems<T extends KubeObject>(options: ControllerDefinit
       isSet('finalize') ? finalizer?.includes('/') === true : finalizer === undefined,
       'set both "finalize" and a "finalizer" such as example.com/cleanup, or neither',
     ),
+    ...findSelectorProblems(options, ''),
     ...findNamespaceProblems(options),
     ...findWebhookProblems(options),
+    ...findPortProblem(options),
     ...(convert ? findConversionProblems(kind, convert) : []),
   ];
 }
@@ -111,16 +115,27 @@ function findKindProblem(kind: ResourceType | undefined, path: string): readonly
   return unless(typeof kind?.plural === 'string', `${path}: expected a kind, such as deployments of flotilla/client`);
 }
 
+function findSelectorProblems(selectors: Selectors | undefined, prefix: string): readonly string[] {
+  return (['labelSelector', 'fieldSelector'] as const).flatMap((key) =>
+    unless(typeof (selectors?.[key] ?? '') === 'string', `${prefix}${key}: expected a string such as 'key=value'`),
+  );
+}
+
 function findEntryProblems<T extends KubeObject>(options: ControllerDefinition<T>): readonly string[] {
   const { owns = [], watches = [], permissions = [] } = options;
   return [
     ...owns.flatMap((owned, i) => {
       if (!isRecord(owned) || 'plural' in owned) return findKindProblem(owned as ResourceType, `owns[${i}]`);
-      return [...findUnknownOptions(owned, selectionKeys, `owns[${i}]`), ...findKindProblem(owned.kind, `owns[${i}]`)];
+      return [
+        ...findUnknownOptions(owned, selectionKeys, `owns[${i}]`),
+        ...findKindProblem(owned.kind, `owns[${i}]`),
+        ...findSelectorProblems(owned, `owns[${i}].`),
+      ];
     }),
     ...watches.flatMap((watch, i) => [
       ...findUnknownOptions(watch, [...selectionKeys, 'affected'], `watches[${i}]`),
       ...findKindProblem(watch?.kind, `watches[${i}].kind`),
+      ...findSelectorProblems(watch, `watches[${i}].`),
       ...unless(typeof watch?.affected === 'function', `watches[${i}].affected: expected a function`),
     ]),
     ...permissions.flatMap((permission, i) => [
@@ -172,4 +187,15 @@ function findWebhookProblems({ webhooks }: Pick<ControllerDefinition, 'webhooks'
       `webhooks.certificateLifetimeMs: expected at least ${certificateLifetimeMinMs}`,
     ),
   ];
+}
+
+/** Compares the ports that a pod would use, so that the collision shows before the operator is deployed. */
+function findPortProblem<T extends KubeObject>(options: ControllerDefinition<T>): readonly string[] {
+  const { endpoints, webhooks } = options;
+  if (endpoints === false || !(options.validate ?? options.mutate ?? options.convert)) return [];
+  const port = webhooks?.port ?? defaultWebhookPort;
+  return unless(
+    port === 0 || port !== (endpoints?.port ?? podEndpointPort),
+    `webhooks.port and endpoints.port are both ${port}: set one of them to another port`,
+  );
 }

@@ -1,6 +1,6 @@
 /** Answers ConversionReviews. Every conversion passes through the version that the controller reconciles, the hub. */
 import type { KubeObject } from '@flotilla/api';
-import { type JsonObject, errorMessageOf, recordsInList } from '@flotilla/base';
+import { type JsonObject, errorMessageOf, isRecord, recordsInList } from '@flotilla/base';
 import type { ResourceType } from '../client/client.ts';
 import { definitionNameOf, definitionOf } from './names.ts';
 
@@ -61,13 +61,17 @@ export async function reviewConversion(
     if (!entry) throw new Error(`there is no conversion for ${apiVersion}`);
     return entry;
   };
+  const convertWith = async (step: 'toHub' | 'fromHub', object: KubeObject): Promise<KubeObject> => {
+    const [other, apiVersion] = step === 'toHub' ? [object.apiVersion, hubVersion] : [desired, desired];
+    const fields: unknown = await Promise.resolve(entryFor(other)[step](object));
+    // Otherwise the API server would prune the unconverted fields, and lose their values.
+    if (!isRecord(fields)) throw new TypeError(`${step} must return the fields that differ, such as { spec }`);
+    return { ...object, ...fields, apiVersion };
+  };
   const convertOne = async (object: KubeObject): Promise<KubeObject> => {
     if (object.apiVersion === desired) return object;
-    const hub =
-      object.apiVersion === hubVersion
-        ? object
-        : { ...object, ...(await entryFor(object.apiVersion).toHub(object)), apiVersion: hubVersion };
-    return desired === hubVersion ? hub : { ...hub, ...(await entryFor(desired).fromHub(hub)), apiVersion: desired };
+    const hub = object.apiVersion === hubVersion ? object : await convertWith('toHub', object);
+    return desired === hubVersion ? hub : await convertWith('fromHub', hub);
   };
   try {
     const objects = recordsInList(request['objects']) as unknown as readonly KubeObject[];

@@ -158,6 +158,11 @@ t.test('the roles of an operator have only what its kinds need', (t) => {
   t.end();
 });
 
+t.test('an empty namespace does not get cluster-wide roles', (t) => {
+  t.throws(() => operatorManifests({ ...operator, namespace: '' }, { image: 'i' }), /namespace: "" is not the name/);
+  t.end();
+});
+
 t.test("a webhook for a built-in kind fails closed, but can't block the operator's own namespace", (t) => {
   const matchExpressions = [{ operator: 'NotIn', values: ['kube-system', 'ops'] }];
   t.match(operatorManifests(operator, { image: 'i' }).at(-1), {
