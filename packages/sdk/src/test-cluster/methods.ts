@@ -4,6 +4,7 @@ import { type ApiClient, type ApiClientOptions, createApiClient } from '@flotill
 import { OperatingError } from '@flotilla/base';
 import { type KubeConnection, connectionTo, bodyOrThrow } from '@flotilla/api-client/raw-connection';
 import type { Cluster, TestNamespace } from './api.ts';
+import { withoutOptions } from './arguments.ts';
 import type { FailoverRequest } from './failover.ts';
 import { createOperators } from './operators.ts';
 import { pause } from './polling.ts';
@@ -21,6 +22,8 @@ export interface ClusterHost extends Pick<Cluster, 'kubeconfig' | 'snapshot' | '
   readonly failover?: ((request: FailoverRequest) => Promise<string>) | undefined;
   end(): Promise<void>;
 }
+
+type PlainMethod = 'namespace' | 'runOperator' | 'failNode' | 'snapshot' | 'restore' | 'leader' | 'kill' | 'restart';
 
 const pollMs = 10;
 
@@ -49,14 +52,16 @@ export function buildClusterHandle(host: ClusterHost, pods: 'simulated' | 'real'
     server: access.server,
     kubeconfig,
     client,
-    namespace: (name = `test-${randomBytes(4).toString('hex')}`) => makeNamespace(connection, name, pods),
-    runOperator: (operator) => operators.run(operator),
-    failNode: pods === 'real' ? refuseFaults : nodeKiller(connection),
-    snapshot,
-    restore,
-    leader: (name) => failover({ type: 'leader', name }),
-    kill: async (name) => void (await failover({ type: 'kill', name })),
-    restart: async (name) => void (await failover({ type: 'restart', name })),
+    ...withoutOptions<Pick<Cluster, PlainMethod>>({
+      namespace: (name) => makeNamespace(connection, name ?? `test-${randomBytes(4).toString('hex')}`, pods),
+      runOperator: (operator) => operators.run(operator),
+      failNode: pods === 'real' ? refuseFaults : nodeKiller(connection),
+      snapshot: () => snapshot(),
+      restore: (taken) => restore(taken),
+      leader: (name) => failover({ type: 'leader', name }),
+      kill: async (name) => void (await failover({ type: 'kill', name })),
+      restart: async (name) => void (await failover({ type: 'restart', name })),
+    }),
     close,
     [Symbol.asyncDispose]: close,
   };

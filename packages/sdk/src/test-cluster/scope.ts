@@ -16,7 +16,8 @@ import {
 } from '@flotilla/cluster/kube';
 import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
 import { type Manifest, parseManifests, readManifests } from '@flotilla/cluster/manifests';
-import type { ReadyOptions, Scope } from './api.ts';
+import type { Scope } from './api.ts';
+import { parseReadyArguments, withoutOptions } from './arguments.ts';
 import { defaultTimeoutMs, monotonicMs, pause, pollMs } from './polling.ts';
 import { podBreaker, refuseFaults } from './simulated-faults.ts';
 
@@ -27,14 +28,12 @@ export function createScope(connection: KubeConnection, namespace: string, pods:
       for (const manifest of inApplyOrder(manifests.flatMap(readAll))) await applyOne(connection, manifest, namespace);
     },
     async ready(...given) {
-      const last = given.at(-1);
-      const { timeoutMs = defaultTimeoutMs }: ReadyOptions = typeof last === 'object' ? last : {};
-      const names = given.filter((one) => typeof one === 'string');
+      const { names, timeoutMs } = parseReadyArguments(given);
       const deadlineMs = monotonicMs() + timeoutMs;
       for (const name of names) await untilReady(connection, { name, namespace, deadlineMs, timeoutMs });
     },
-    failPods: pods === 'real' ? refuseFaults : podBreaker(connection, namespace),
-    report: () => reportOf(connection, namespace),
+    failPods: pods === 'real' ? refuseFaults : withoutOptions({ failPods: podBreaker(connection, namespace) }).failPods,
+    ...withoutOptions({ report: () => reportOf(connection, namespace) }),
   };
 }
 
