@@ -338,7 +338,7 @@ for (const kind of [serverKinds[0], serverKinds[2]]) {
               totalKey: Number(keys),
               totalSize: Number,
             });
-            t.match(await restore(['store', 'snapshot', 'save', file]), /name the snapshot/);
+            t.match(await restore(['store', 'snapshot', 'save', file]), /etcdctl snapshot save FILE/);
             const dataDir = join(directory, 'restored');
             const restored = await restore(['store', 'restore', file, '--name=r', `--data-dir=${dataDir}`]);
             t.match(restored, `restored revision ${revision} into `);
