@@ -21,11 +21,22 @@ const notCopied = new Set([
 
 type Annotations = Readonly<Record<string, string>>;
 
-export function revisionAnnotationOf({ metadata }: ReplicaSet | Deployment): number {
-  // A non-numeric value is treated as 0 because users can edit the annotation. With NaN, the controller would try to
-  // write the next revision forever.
-  const revision = Number(metadata.annotations?.[revisionAnnotation] ?? 0);
-  return Number.isFinite(revision) ? revision : 0;
+export function revisionAnnotationOf({ metadata }: ReplicaSet | Deployment): bigint {
+  // Users can edit the annotation, so a value that is not an int64 is treated as 0.
+  const text = metadata.annotations?.[revisionAnnotation] ?? '';
+  const revision = /^[-+]?\d{1,19}$/u.test(text) ? BigInt(text) : 0n;
+  return BigInt.asIntN(64, revision) === revision ? revision : 0n;
+}
+
+/** Orders ReplicaSets by revision, oldest first. */
+export function compareRevisions(a: ReplicaSet, b: ReplicaSet): number {
+  return Number(revisionAnnotationOf(a) - revisionAnnotationOf(b));
+}
+
+/** Returns the revision after those of the old ReplicaSets. The largest int64 has no successor, and is used again. */
+export function nextRevision(old: readonly ReplicaSet[]): bigint {
+  const last = old.map(revisionAnnotationOf).reduce((most, one) => (one > most ? one : most), 0n);
+  return last === 2n ** 63n - 1n ? last : last + 1n;
 }
 
 /** Returns the integer value of a ReplicaSet's annotation, or undefined if it is missing or not an integer. */
@@ -60,13 +71,13 @@ function copiedAnnotations({ metadata }: Deployment): Annotations {
 export function newestAnnotations(
   deployment: Deployment,
   newest: ReplicaSet | undefined,
-  revision: number,
+  revision: bigint,
 ): Annotations {
   const known = newest?.metadata.annotations ?? {};
-  const old = newest ? revisionAnnotationOf(newest) : 0;
+  const old = newest ? revisionAnnotationOf(newest) : 0n;
   const annotations = { ...known, ...copiedAnnotations(deployment), ...(!newest && sizeAnnotations(deployment)) };
   if (old >= revision) return annotations;
-  const history = [known[revisionHistoryAnnotation], old === 0 ? undefined : String(old)].filter(Boolean).join(',');
+  const history = [known[revisionHistoryAnnotation], old === 0n ? undefined : String(old)].filter(Boolean).join(',');
   return {
     ...annotations,
     [revisionAnnotation]: String(revision),

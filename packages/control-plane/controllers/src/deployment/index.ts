@@ -8,7 +8,7 @@ import type { ControllerDefinition } from '../framework/controller.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
 import { controllerAmong, findDependents, findOwners, selectingOwner } from '../ownership/owner-kind.ts';
 import { createStatusWriter, isUnobserved } from '../ownership/status-writer.ts';
-import { revisionAnnotationOf } from './annotations.ts';
+import { compareRevisions } from './annotations.ts';
 import { desiredReplicas } from './bounds.ts';
 import { ensureNewest } from './newest-replica-set.ts';
 import { deadlineInMs, isComplete } from './progress.ts';
@@ -88,7 +88,7 @@ async function advance(step: Step): Promise<void> {
 /** Deletes empty old ReplicaSets beyond `revisionHistoryLimit`, oldest revision first. */
 async function removeOldReplicaSets({ context, rollout, signal }: Step): Promise<void> {
   const limit = rollout.deployment.spec.revisionHistoryLimit ?? 10;
-  const removable = rollout.old.filter(isRemovable).sort((a, b) => revisionAnnotationOf(a) - revisionAnnotationOf(b));
+  const removable = rollout.old.filter(isRemovable).sort(compareRevisions);
   const alive = rollout.old.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   for (const { metadata } of removable.slice(0, Math.max(0, alive.length - limit))) {
     const { name, namespace, uid = '' } = metadata;

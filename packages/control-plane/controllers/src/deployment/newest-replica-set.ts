@@ -15,7 +15,7 @@ import {
   replicaSets,
 } from '@flotilla/api';
 import { isAlreadyExists, keyOf } from '@flotilla/api-client';
-import { newestAnnotations, revisionAnnotation, revisionAnnotationOf } from './annotations.ts';
+import { newestAnnotations, revisionAnnotation, revisionAnnotationOf, nextRevision } from './annotations.ts';
 import { rollingUpdateBounds, desiredReplicas } from './bounds.ts';
 import { type Rollout, matchesDeploymentTemplate, podTemplateHashLabel, wantedBy } from './replica-sets.ts';
 import { type Step, tellScaled, updateReplicaSet } from './sizing.ts';
@@ -36,13 +36,13 @@ export function newestSize({ deployment, newest, old }: Rollout): number {
 export async function ensureNewest(step: Step): Promise<void> {
   const { rollout } = step;
   const { newest } = rollout;
-  const revision = Math.max(0, ...rollout.old.map(revisionAnnotationOf)) + 1;
+  const revision = nextRevision(rollout.old);
   if (newest) await correct(step, newest, revision);
   else await make(step, revision);
   adoptRevision(rollout);
 }
 
-async function correct(step: Step, newest: ReplicaSet, revision: number): Promise<void> {
+async function correct(step: Step, newest: ReplicaSet, revision: bigint): Promise<void> {
   const { deployment } = step.rollout;
   const { minReadySeconds } = deployment.spec;
   const annotations = newestAnnotations(deployment, newest, revision);
@@ -52,7 +52,7 @@ async function correct(step: Step, newest: ReplicaSet, revision: number): Promis
   await updateReplicaSet(step, { ...newest, metadata, spec: { ...newest.spec, minReadySeconds } });
 }
 
-async function make(step: Step, revision: number): Promise<void> {
+async function make(step: Step, revision: bigint): Promise<void> {
   const { context, rollout, signal, written } = step;
   const { deployment } = rollout;
   const wanted = newReplicaSet(rollout, revision);
@@ -74,7 +74,7 @@ async function make(step: Step, revision: number): Promise<void> {
   if (to > 0) tellScaled(step, deployment, { name: wanted.metadata.name, from: 0, to });
 }
 
-function newReplicaSet(rollout: Rollout, revision: number): ReplicaSet {
+function newReplicaSet(rollout: Rollout, revision: bigint): ReplicaSet {
   const { deployment } = rollout;
   const { namespace, name } = deployment.metadata;
   const { minReadySeconds, selector, template } = deployment.spec;
@@ -115,8 +115,8 @@ async function countCollision({ context, signal }: Step, deployment: Deployment)
  */
 function adoptRevision(rollout: Rollout): void {
   const { deployment, newest } = rollout;
-  const revision = newest ? revisionAnnotationOf(newest) : 0;
-  if (revision === 0 || revisionAnnotationOf(deployment) === revision) return;
+  const revision = newest ? revisionAnnotationOf(newest) : 0n;
+  if (revision === 0n || revisionAnnotationOf(deployment) === revision) return;
   const annotations = { ...deployment.metadata.annotations, [revisionAnnotation]: String(revision) };
   rollout.deployment = { ...deployment, metadata: { ...deployment.metadata, annotations } };
 }

@@ -3,7 +3,7 @@
  * gets a share of the change in proportion to its size, so the ratio of old to new pods stays the same.
  */
 import type { ReplicaSet } from '@flotilla/api';
-import { desiredReplicasAnnotation, maxReplicasAnnotation, numberIn, revisionAnnotationOf } from './annotations.ts';
+import { desiredReplicasAnnotation, maxReplicasAnnotation, numberIn, compareRevisions } from './annotations.ts';
 import { rollingUpdateBounds, desiredReplicas } from './bounds.ts';
 import { type Rollout, activeReplicaSets, allReplicaSets, olderFirst, wantedBy } from './replica-sets.ts';
 import { type Step, resizeReplicaSet } from './sizing.ts';
@@ -38,7 +38,7 @@ export async function resizeAll(step: Step): Promise<void> {
 }
 
 function latestOf(replicaSets: readonly ReplicaSet[]): ReplicaSet | undefined {
-  return [...replicaSets].sort((a, b) => revisionAnnotationOf(b) - revisionAnnotationOf(a))[0];
+  return [...replicaSets].sort((a, b) => compareRevisions(b, a))[0];
 }
 
 /**

@@ -1,5 +1,5 @@
 /** Tests the Deployment controller: rollouts, rollbacks, pausing, proportional scaling and the revision history. */
-import { type Deployment, deployments, pods } from '@flotilla/api';
+import { type Deployment, deployments, pods, replicaSets } from '@flotilla/api';
 import { isConflict } from '@flotilla/api-client';
 import t from 'tap';
 import { type Cluster, clusterWith, startCluster, webDeployment } from '../support/cluster.ts';
@@ -237,4 +237,21 @@ t.test('a rollback without replicas leaves the size annotations of the empty Rep
   const annotations = (await cluster.replicaSets()).map(({ metadata }) => metadata.annotations ?? {});
   const rolledBack = annotations.find((one) => one['deployment.kubernetes.io/revision'] === '3');
   t.equal(rolledBack?.['deployment.kubernetes.io/desired-replicas'], '1');
+});
+
+t.test('a Deployment continues exactly from a revision beyond 2^53', async (t) => {
+  const cluster = await clusterWith(t, ['deployment', 'replicaset']);
+  await cluster.client.resource(deployments).create(webDeployment());
+  await cluster.run(3000);
+  const body = { metadata: { annotations: { 'deployment.kubernetes.io/revision': '4000000000000000001' } } };
+  for (const { metadata } of await cluster.replicaSets())
+    await cluster.client.resource(replicaSets).patch(metadata, { type: 'application/merge-patch+json', body });
+  await cluster.run(1000);
+  await change(cluster, (deployment) => withImage(deployment, 'web:2'));
+  await cluster.run(6000);
+  t.same(Object.keys(await sizes(cluster)).sort(), ['4000000000000000001', '4000000000000000002']);
+  t.equal(
+    (await cluster.deployment()).metadata.annotations?.['deployment.kubernetes.io/revision'],
+    '4000000000000000002',
+  );
 });
