@@ -3,6 +3,7 @@
  * characters from text that is printed.
  */
 import { stripVTControlCharacters } from 'node:util';
+import { stringifyExactJson } from './exact-json.ts';
 
 export function textTable(rows: readonly (readonly string[])[]): string {
   const widths: number[] = [];
@@ -43,5 +44,5 @@ export function escapeControlCharacters(serialized: string): string {
 
 /** Formats a value as JSON that is safe to print, so that `printableLines` leaves it unchanged. */
 export function jsonText(value: unknown, indent?: number): string {
-  return escapeControlCharacters(JSON.stringify(value, undefined, indent));
+  return escapeControlCharacters(stringifyExactJson(value, undefined, indent));
 }

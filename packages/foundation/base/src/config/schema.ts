@@ -4,6 +4,7 @@
  */
 import * as v from 'valibot';
 import { isRecord } from '../is-record.ts';
+import { stringifyExactJson } from '../exact-json.ts';
 
 /** The location of a value in a document, as a list of keys and array indexes. */
 export type Path = readonly (string | number)[];
@@ -36,7 +37,7 @@ export function checkDocument<T>(
   const { output, issues = [] } = v.safeParse(schema, document);
   const problems = issues.map(({ path = [], message }) => ({ path: path.map(({ key }) => key) as Path, message }));
   // A value can fail several checks that share one message.
-  return { value: output as T, problems: [...new Map(problems.map((one) => [JSON.stringify(one), one])).values()] };
+  return { value: output as T, problems: [...new Map(problems.map((one) => [stringifyExactJson(one), one])).values()] };
 }
 
 function mustBe(expected: string): (issue: v.BaseIssue<unknown>) => string {
