@@ -1,5 +1,12 @@
 /** Implements `flotilla get`, whose output matches that of `kubectl get`. */
-import { OperatingError, blankControlCharacters, errorMessageOf, jsonText, textTable } from '@flotilla/base';
+import {
+  OperatingError,
+  blankControlCharacters,
+  errorMessageOf,
+  jsonText,
+  textTable,
+  isJsonNumber,
+} from '@flotilla/base';
 import { type Fields, discoverResources, recordsInList, stringOrEmpty } from '@flotilla/cluster/kube';
 import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
 import { type Scope, type Target, readMetadataFields, targetPath, qualifiedKind, resolveTargets } from './targets.ts';
@@ -105,7 +112,7 @@ function tableOf(found: Found): Fields {
 
 function cellText({ cells }: Fields, i: number): string {
   const cell: unknown = Array.isArray(cells) ? cells[i] : undefined;
-  return typeof cell === 'string' || typeof cell === 'number' || typeof cell === 'boolean' ? String(cell) : '';
+  return typeof cell === 'string' || isJsonNumber(cell) || typeof cell === 'boolean' ? String(cell) : '';
 }
 
 function nameOf(object: Fields): string {

@@ -3,7 +3,7 @@
  * client receives if either step fails.
  */
 import type { KubeObject } from './object.ts';
-import { errorMessageOf } from '@flotilla/base';
+import { errorMessageOf, stringifyExactJson } from '@flotilla/base';
 import { type Codec, compiledCodec } from './schema/codec.ts';
 import { deepEqual } from './object-rules.ts';
 import { parseJson } from './schema/parse-json.ts';
@@ -109,7 +109,7 @@ export function decodeBody<T extends Partial<Pick<KubeObject, 'apiVersion' | 'ki
   const value = parseBody(text, type);
   // A body that serializes back to the same text has no duplicate keys. Most bodies are compact JSON and pass this
   // test, which is much cheaper than searching for duplicates.
-  const mayRepeatKeys = fieldValidation !== 'Ignore' && JSON.stringify(value) !== text.trimEnd();
+  const mayRepeatKeys = fieldValidation !== 'Ignore' && stringifyExactJson(value) !== text.trimEnd();
   const { object, strictProblems: unknown } = decodeObject(type, value);
   if (fieldValidation === 'Ignore') return { object, strictProblems: [] };
   const duplicates = mayRepeatKeys ? listStrictProblems(text) : [];

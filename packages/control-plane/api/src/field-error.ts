@@ -2,7 +2,7 @@
  * Defines `FieldError`, a validation error in one field. Field errors are returned, never thrown. The messages are
  * exactly those of Kubernetes (apimachinery `validation/field`), because clients and tests match on them.
  */
-import { isRecord } from '@flotilla/base';
+import { isRecord, stringifyExactJson } from '@flotilla/base';
 
 /** The type of a field error. It appears as the `reason` of one cause in an `Invalid` Status. */
 export type FieldErrorType =
@@ -34,7 +34,7 @@ const escapes: Readonly<Record<string, string>> = { '<': '\\u003c', '>': '\\u003
 function shown(value: unknown): string {
   if (value === undefined || value === null) return 'null';
   if (typeof value === 'string') return quoteLikeGo(value);
-  const json = JSON.stringify(value, (_, part: unknown) => (isStringMap(part) ? sortedByKey(part) : part));
+  const json = stringifyExactJson(value, (_, part: unknown) => (isStringMap(part) ? sortedByKey(part) : part));
   return json.replaceAll(/[<>&]/gu, (character) => escapes[character] ?? character);
 }
 

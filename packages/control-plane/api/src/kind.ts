@@ -24,7 +24,7 @@ export interface GroupVersionResource {
 export interface CellContext {
   readonly nowMs: number;
 }
-export type Cell = string | number | boolean | null;
+export type Cell = string | number | bigint | boolean | null;
 
 /** A column of `kubectl get`. Columns with a nonzero priority are shown only with `-o wide`. */
 export interface Column<T extends KubeObject = KubeObject> {

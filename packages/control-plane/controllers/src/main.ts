@@ -47,6 +47,7 @@ export const createControllersDaemon = (host: ControllersHost = {}): Daemon<type
       grpcEngine: flags['grpc-engine'],
       fieldManager: 'kube-controller-manager',
       campaigns: true,
+      largeIntegers: 'bigint',
       metrics,
     } as const;
     const rootCa = await readFlag(flags, 'root-ca-file');

@@ -3,7 +3,7 @@
  * and report problems.
  */
 import { type Readiness, assessCustomReadiness, assessReadiness } from '@flotilla/api/readiness';
-import { OperatingError, isRecord } from '@flotilla/base';
+import { OperatingError, isRecord, stringifyExactJson } from '@flotilla/base';
 import {
   type Fields,
   discoverResources,
@@ -39,7 +39,7 @@ export function createScope(connection: KubeConnection, namespace: string, pods:
 
 function readAll(manifest: string | object): readonly Manifest[] {
   // An object is serialized and passed to the YAML parser, which works because JSON is valid YAML.
-  if (typeof manifest !== 'string') return parseManifests(JSON.stringify(manifest), 'the given object');
+  if (typeof manifest !== 'string') return parseManifests(stringifyExactJson(manifest), 'the given object');
   return readManifests(manifest);
 }
 

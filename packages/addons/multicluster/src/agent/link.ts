@@ -64,7 +64,12 @@ export function createLink({ membership, onVisit, onServers, onProblem, clock, l
   let { servers } = membership;
 
   const stayAt = async (server: string, socket: Duplex): Promise<void> => {
-    const { transport } = createApiClient({ ...accessAt(server, membership), transport: 'rest', fieldManager });
+    const { transport } = createApiClient({
+      ...accessAt(server, membership),
+      transport: 'rest',
+      fieldManager,
+      largeIntegers: 'bigint',
+    });
     current = transport;
     events.emit('up');
     const learn = (announced: readonly string[]): void => {

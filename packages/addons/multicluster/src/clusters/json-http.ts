@@ -1,10 +1,10 @@
 /** This file has functions with which the hub and the agent read and write JSON bodies with Node's HTTP module. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { badRequest } from '@flotilla/api';
-import { errorMessageOf, readBytes } from '@flotilla/base';
+import { errorMessageOf, readBytes, parseExactJson, stringifyExactJson } from '@flotilla/base';
 
 export function sendJson(response: ServerResponse, code: number, body: unknown): void {
-  const text = `${JSON.stringify(body)}\n`;
+  const text = `${stringifyExactJson(body)}\n`;
   response.writeHead(code, { 'content-type': 'application/json', 'content-length': Buffer.byteLength(text) }).end(text);
 }
 
@@ -24,7 +24,7 @@ export async function readBody(message: IncomingMessage, maxBytes: number): Prom
 export async function readJson(message: IncomingMessage): Promise<unknown> {
   const text = await readBody(message, 256 * 1024);
   try {
-    return JSON.parse(text);
+    return parseExactJson(text);
   } catch (error) {
     throw badRequest(`the body is not JSON: ${errorMessageOf(error)}`);
   }

@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { Annotation } from '@flotilla/api';
-import { type JsonObject, OperatingError, isRecord } from '@flotilla/base';
+import { type JsonObject, OperatingError, isRecord, stringifyExactJson } from '@flotilla/base';
 import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
 import { findKind, resourcePath } from './discovery.ts';
 import type { Manifest } from './manifests.ts';
@@ -63,7 +63,7 @@ export async function applyUnlessOutdated(
   const path = resourcePath(findKind(options.resources, apiVersion, kind), { name, namespace });
   const answer = await connection.send({ method: 'GET', path });
   const present = fieldsAt(answer.status === 404 ? {} : bodyOrThrow(answer), 'metadata');
-  const digest = createHash('sha256').update(JSON.stringify(object)).digest('hex').slice(0, 16);
+  const digest = createHash('sha256').update(stringifyExactJson(object)).digest('hex').slice(0, 16);
   const own = { server: options.server, modifiedMs: Math.floor(options.modifiedMs), digest };
   const source = chooseSource(own, parseSource(fieldsAt(present, 'annotations')[sourceAnnotation]), options.nowMs);
   if (source.digest !== digest) {

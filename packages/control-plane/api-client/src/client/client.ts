@@ -12,23 +12,25 @@ import { leaseOfFence, withOptionalFence } from '../transport/lease-fence.ts';
 import { isRenewableFence, withFenceRenewal } from '../transport/renewable-fence.ts';
 import { retryingTransport } from '../transport/retrying-transport.ts';
 import { restTransport } from '../transport/rest-transport.ts';
-import type {
-  BearerToken,
-  CallOptions,
-  CredentialPlugin,
-  Fence,
-  GetOptions,
-  ListOptions,
-  ObjectList,
-  Patch,
-  ResourceRef,
-  RestOnlyOptions,
-  Transport,
-  WatchEvent,
-  WatchOptions,
-  WriteOptions,
+import {
+  type BearerToken,
+  type CallOptions,
+  type CredentialPlugin,
+  type Fence,
+  type GetOptions,
+  type ListOptions,
+  type ObjectList,
+  type Patch,
+  type ResourceRef,
+  type RestOnlyOptions,
+  type Transport,
+  type WatchEvent,
+  type WatchOptions,
+  type WriteOptions,
+  type IntegerOptions,
 } from '../transport/transport.ts';
 import type { Manifest } from './manifest.ts';
+import { withRestoredIntegers } from '../transport/large-integers.ts';
 
 /**
  * Identifies a kind whose objects have the type `T`. The built-in kinds are exported under their plural names, such as `pods`. For any
@@ -142,7 +144,7 @@ export interface ApiClientTls {
   readonly serverName?: string | undefined;
 }
 
-export interface ApiClientOptions extends RestOnlyOptions {
+export interface ApiClientOptions extends RestOnlyOptions, IntegerOptions {
   /**
    * The protocol to use. `auto` uses gRPC, and falls back to REST if the server turns out to be kube-apiserver. It also
    * uses REST for a URL with a path, for a plugin that issues certificates, and with any of the `RestOnlyOptions`.
@@ -175,7 +177,7 @@ export interface ApiClientOptions extends RestOnlyOptions {
 
 /** Creates a client that speaks only REST, for a command that should not spend its time on loading gRPC. */
 export function createRestClient(options: Omit<ApiClientOptions, 'transport'>): ApiClient {
-  return retryingClient(checkOptions(options).openRest(), options);
+  return retryingClient(withRestoredIntegers(checkOptions(options).openRest()), options);
 }
 
 interface CheckedOptions {

@@ -2,6 +2,7 @@
 import { OperatingError } from '@flotilla/base';
 import { aggregatedTransport } from '../transport/aggregated-transport.ts';
 import { grpcTransport } from '../transport/grpc-transport.ts';
+import { withRestoredIntegers } from '../transport/large-integers.ts';
 import { replaceableTransport } from '../transport/replaceable-transport.ts';
 import type { Transport } from '../transport/transport.ts';
 import { type ApiClient, type ApiClientTls, type ApiClientOptions, checkOptions, retryingClient } from './client.ts';
@@ -56,11 +57,12 @@ function transportOf(options: ApiClientOptions): Transport {
         token,
         metadata,
         timeoutMs,
+        largeIntegers: options.largeIntegers,
       });
-      return aggregatedTransport(grpc, openRest, { fallsBack: transport === 'auto' });
+      return withRestoredIntegers(aggregatedTransport(grpc, openRest, { fallsBack: transport === 'auto' }));
     }
     case 'rest':
-      return openRest();
+      return withRestoredIntegers(openRest());
   }
 }
 

@@ -6,7 +6,8 @@ import type { IncomingMessage } from 'node:http';
 import { loadKubeconfig } from '@flotilla/base/kubeconfig';
 import type { ApiClientOptions } from './client.ts';
 import { type RestRequest, openRestConnection, readText } from '../transport/rest-connection.ts';
-import { OperatingError, errorMessageOf, isRecord, stringOrEmpty } from '@flotilla/base';
+import { OperatingError, errorMessageOf, isRecord, stringOrEmpty, parseExactJson } from '@flotilla/base';
+import { checkedJson } from '../transport/large-integers.ts';
 
 export interface KubeRequest extends Pick<RestRequest, 'method' | 'path' | 'signal'> {
   readonly accept?: string;
@@ -40,7 +41,7 @@ export function connectionTo(access: Pick<ApiClientOptions, 'server' | 'tls' | '
   const rest = openRestConnection({ ...access, userAgent: 'flotilla' });
   const open = ({ accept = 'application/json', body, ...request }: KubeRequest): Promise<IncomingMessage> =>
     rest
-      .send({ ...request, headers: { accept }, body: body && { type: body.type, text: JSON.stringify(body.value) } })
+      .send({ ...request, headers: { accept }, body: body && { type: body.type, text: checkedJson(body.value) } })
       .catch((cause: unknown) => {
         throw new OperatingError('API_UNREACHABLE', `${errorMessageOf(cause)}. Is the cluster up?`, { cause });
       });
@@ -82,7 +83,7 @@ function statusError({ status, body }: KubeResponse): OperatingError {
 
 function parseBody(text: string): unknown {
   try {
-    return JSON.parse(text);
+    return parseExactJson(text);
   } catch (error) {
     // A proxy in front of the API server may respond with plain text instead of JSON.
     if (error instanceof SyntaxError) return { message: text.trim() };

@@ -57,7 +57,7 @@ export function parseLeaseSeconds(flags: OptionValues<typeof leaseDurationFlag>)
   return ms === undefined ? undefined : Math.ceil(ms / 1_000);
 }
 
-export interface ClientOptions {
+export interface ClientOptions extends Pick<ApiClientOptions, 'largeIntegers'> {
   readonly kubeconfig: string | undefined;
   readonly impersonatedUser?: string | undefined;
   readonly transport: string;
@@ -79,7 +79,16 @@ export interface ClientOptions {
  * @throws OperatingError `INVALID_OPTIONS` if no kubeconfig is given
  */
 export async function startWithClient(
-  { kubeconfig, impersonatedUser, transport, grpcEngine, fieldManager, campaigns, metrics }: ClientOptions,
+  {
+    kubeconfig,
+    impersonatedUser,
+    transport,
+    grpcEngine,
+    fieldManager,
+    campaigns,
+    metrics,
+    largeIntegers,
+  }: ClientOptions,
   start: (client: ApiClient, options: ApiClientOptions) => Promise<StartedDaemon>,
 ): Promise<StartedDaemon> {
   const file = requiredKubeconfig(kubeconfig);
@@ -90,6 +99,7 @@ export async function startWithClient(
     transport: transportNamed(transport),
     grpcEngine: grpcEngine === 'grpc-js' ? grpcEngine : 'builtin',
     fieldManager,
+    largeIntegers,
     onCall: callObserver(fieldManager, metrics && clientMetrics(metrics, server.server)),
   } as const;
   return startOwning(

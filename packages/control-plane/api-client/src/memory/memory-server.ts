@@ -37,6 +37,7 @@ import type {
 import { type MemoryElections, createMemoryElections } from './elections.ts';
 import { type History, type HistoryEvent, createHistory, withResourceVersion } from './history.ts';
 import { collectionName, memoryRegistry, storageKey } from './memory-registry.ts';
+import { checkedJson } from '../transport/large-integers.ts';
 
 export type MemoryVerb = 'get' | 'list' | 'watch' | 'create' | 'update' | 'patch' | 'delete';
 
@@ -134,7 +135,7 @@ function transportTo(server: MemoryServer, dependencies: Required<MemoryServerOp
         operation,
         target,
         subresource,
-        body: JSON.stringify(body),
+        body: checkedJson(body),
         contentType: type ?? '',
         fieldManager,
         force,

@@ -20,10 +20,12 @@ import { createCallScope } from './call-scope.ts';
 import { type GrpcCalls, grpcElections } from './election-service.ts';
 import { apiUnimplemented, apiUnreachableError, isUnauthorized } from './errors.ts';
 import { responseToApiError, asItIs, badResponse, parseJson, parseObject } from './json.ts';
+import { checkedJson } from './large-integers.ts';
 import {
   type BearerToken,
   type CredentialPlugin,
   type Fence,
+  type IntegerOptions,
   type ListOptions,
   type ObjectList,
   type ResourceRef,
@@ -33,7 +35,7 @@ import {
   authorizationHeader,
 } from './transport.ts';
 
-export interface GrpcTransportOptions {
+export interface GrpcTransportOptions extends IntegerOptions {
   /** The address of the API server, as `host:port`. */
   readonly target: string;
   readonly engine: GrpcEngine;
@@ -77,7 +79,7 @@ export function grpcTransport(settings: GrpcTransportOptions): Transport {
   const alone = async (write: Write): Promise<unknown> => {
     const send = resources[methods[write.verb]];
     const { object } = await calls.unary(write.options, true, (rpc) => send(requestOf(write), rpc));
-    return resultOf(write, object);
+    return resultOf(write, object, settings);
   };
 
   /**
@@ -89,7 +91,7 @@ export function grpcTransport(settings: GrpcTransportOptions): Transport {
     const items: KubeObject[] = [];
     for await (const { events } of calls.stream(options, (rpc) => resources.Watch(request, rpc))) {
       for (const event of events) {
-        const { type, object } = eventOf(event);
+        const { type, object } = eventOf(event, settings);
         // The first bookmark marks the end of the initial events.
         if (type === 'BOOKMARK') return { resourceVersion: object.metadata.resourceVersion ?? '', continue: '', items };
         items.push(keep(object));
@@ -103,11 +105,12 @@ export function grpcTransport(settings: GrpcTransportOptions): Transport {
     elections: grpcElections(channel, calls, () => ({ target, tls, ...credentials() })),
     async discover(options) {
       const { documents } = await calls.unary(options, true, (rpc) => resources.Discover({}, rpc));
-      return documents.map(parseJson);
+      return documents.map((document) => parseJson(document));
     },
     async get(ref, options) {
       const request = { ref: wireRef(ref), resource_version: options.resourceVersion ?? '' };
-      return parseJson((await calls.unary(options, true, (rpc) => resources.Get(request, rpc))).object);
+      const { object } = await calls.unary(options, true, (rpc) => resources.Get(request, rpc));
+      return parseJson(object, options.largeIntegers ? options : settings);
     },
     async list(ref, options) {
       const { keep = asItIs, hints } = options;
@@ -131,7 +134,7 @@ export function grpcTransport(settings: GrpcTransportOptions): Transport {
         resourceVersion: response.resource_version,
         continue: response.continue,
         ...(remainingItemCount > 0 && { remainingItemCount }),
-        items: response.items.map((bytes) => keep(parseObject(bytes))),
+        items: response.items.map((bytes) => keep(parseObject(bytes, settings))),
       };
     },
     async *watch(ref, options) {
@@ -142,7 +145,7 @@ export function grpcTransport(settings: GrpcTransportOptions): Transport {
         timeout_seconds: options.timeoutSeconds ?? 0,
       };
       for await (const { events } of calls.stream(options, (rpc) => resources.Watch(request, rpc))) {
-        for (const event of events) yield eventOf(event);
+        for (const event of events) yield eventOf(event, settings);
       }
     },
     create: (ref, body, options) => alone({ verb: 'create', ref, body, options }),
@@ -155,7 +158,7 @@ export function grpcTransport(settings: GrpcTransportOptions): Transport {
       const { outcomes } = await calls.unary(options, true, (rpc) => send({ requests }, rpc));
       if (outcomes.length !== writes.length)
         throw badResponse(`${outcomes.length} results for ${writes.length} writes`);
-      return writes.map((one, i) => settledOf(one, outcomes[i] ?? {}));
+      return writes.map((one, i) => settledOf(one, outcomes[i] ?? {}, settings));
     },
     close() {
       scope.close();
@@ -211,29 +214,33 @@ function requestOf(write: Write): WireWrite {
   }
 }
 
-function resultOf({ verb, body, options }: Write, bytes: Uint8Array): unknown {
+function resultOf({ verb, body, options }: Write, bytes: Uint8Array, integers: IntegerOptions): unknown {
   const isPartial = options.metadataOnly === true && (verb === 'create' || verb === 'update');
-  return isPartial ? Object.assign({}, body, parseObject(bytes)) : parseJson(bytes);
+  return isPartial ? Object.assign({}, body, parseObject(bytes, integers)) : parseJson(bytes, integers);
 }
 
 function bytesOf(body: unknown): Uint8Array {
-  return Buffer.from(JSON.stringify(body));
+  return Buffer.from(checkedJson(body));
 }
 
-function settledOf(write: Write, { object, rejection }: flotilla.v1.IWriteOutcome): PromiseSettledResult<unknown> {
+function settledOf(
+  write: Write,
+  { object, rejection }: flotilla.v1.IWriteOutcome,
+  integers: IntegerOptions,
+): PromiseSettledResult<unknown> {
   if (rejection && rejection.length > 0)
     return { status: 'rejected', reason: responseToApiError(500, parseJson(rejection)) };
-  return { status: 'fulfilled', value: resultOf(write, object ?? new Uint8Array(0)) };
+  return { status: 'fulfilled', value: resultOf(write, object ?? new Uint8Array(0), integers) };
 }
 
-function eventOf({ type, object }: WireEvent): WatchEvent<KubeObject> {
+function eventOf({ type, object }: WireEvent, integers: IntegerOptions): WatchEvent<KubeObject> {
   const bytes = object ?? new Uint8Array(0);
   switch (type) {
     case 'ADDED':
     case 'MODIFIED':
     case 'DELETED':
     case 'BOOKMARK':
-      return { type, object: parseObject(bytes) };
+      return { type, object: parseObject(bytes, integers) };
     case 'ERROR':
       throw responseToApiError(500, parseJson(bytes));
     default:

@@ -7,6 +7,7 @@ import { type DeleteOptions, type KubeObject, badRequest, notFound, objectJson }
 import { isRecord, stringOrEmpty } from '@flotilla/base';
 import { createCallScope } from './call-scope.ts';
 import { responseToApiError, asItIs, asObject, badResponse, parseJson } from './json.ts';
+import { checkedJson } from './large-integers.ts';
 import {
   type RestConnectionOptions,
   type RestRequest,
@@ -15,9 +16,17 @@ import {
   readText,
 } from './rest-connection.ts';
 import { restPath, restQuery } from './rest-path.ts';
-import type { ObjectList, ResourceRef, Transport, WatchEvent, WatchOptions, WriteOptions } from './transport.ts';
+import type {
+  IntegerOptions,
+  ObjectList,
+  ResourceRef,
+  Transport,
+  WatchEvent,
+  WatchOptions,
+  WriteOptions,
+} from './transport.ts';
 
-export interface RestTransportOptions extends RestConnectionOptions {
+export interface RestTransportOptions extends RestConnectionOptions, IntegerOptions {
   /** Timeout of calls other than watches, in milliseconds. */
   readonly timeoutMs: number;
 }
@@ -41,14 +50,14 @@ export function restTransport(options: RestTransportOptions): Transport {
   const scope = createCallScope();
 
   /** Sends one request and returns its JSON response. */
-  const call = async (request: RestRequest): Promise<unknown> => {
+  const call = async (request: RestRequest, integers: IntegerOptions = options): Promise<unknown> => {
     const open = scope.enter({ signal: request.signal, timeoutMs: options.timeoutMs });
     try {
       const response = await connection.send({ ...request, signal: open.signal });
       const text = await readText(server, response);
       const code = response.statusCode ?? 500;
       if (code >= 400) throw responseToApiError(code, jsonOrText(text));
-      return parseJson(text);
+      return parseJson(text, integers);
     } finally {
       open.leave();
     }
@@ -62,7 +71,7 @@ export function restTransport(options: RestTransportOptions): Transport {
     return await call({
       method,
       path,
-      body: { type, text: isRecord(body) ? objectJson(body) : JSON.stringify(body) },
+      body: { type, text: checkedJson(body, isRecord(body) ? objectJson(body) : undefined) },
       signal: writeOptions.signal,
       headers: fenceHeaders(writeOptions),
     });
@@ -75,8 +84,11 @@ export function restTransport(options: RestTransportOptions): Transport {
       const ask = (path: string): Promise<unknown> => call({ method: 'GET', path, headers: { accept }, signal });
       return Promise.all(['/api', '/apis'].map(ask));
     },
-    get: async (ref, { resourceVersion, query, signal }) =>
-      await call({ method: 'GET', path: checkedPath('GET', ref) + restQuery({ ...query, resourceVersion }), signal }),
+    get: async (ref, { resourceVersion, query, signal, largeIntegers = options.largeIntegers }) =>
+      await call(
+        { method: 'GET', path: checkedPath('GET', ref) + restQuery({ ...query, resourceVersion }), signal },
+        { largeIntegers },
+      ),
     async list(ref, { signal, keep = asItIs, ...query }) {
       const list = listOf(
         await call({
@@ -95,7 +107,7 @@ export function restTransport(options: RestTransportOptions): Transport {
         const response = await connection.send({ method: 'GET', path, silenceMaxMs, signal: open.signal });
         const code = response.statusCode ?? 500;
         if (code >= 400) throw responseToApiError(code, jsonOrText(await readText(server, response)));
-        for await (const line of readLines(server, response)) yield eventOf(parseJson(line));
+        for await (const line of readLines(server, response)) yield eventOf(parseJson(line, options));
       } finally {
         open.leave();
       }

@@ -1,7 +1,15 @@
 /** Answers AdmissionReviews with a controller's `validate` and `mutate`. A function that throws denies the request. */
 import { type KubeObject, deepEqual } from '@flotilla/api';
-import { type JsonObject, type Logger, errorMessageOf, isRecord } from '@flotilla/base';
+import {
+  type JsonObject,
+  type Logger,
+  errorMessageOf,
+  isRecord,
+  parseExactJson,
+  stringifyExactJson,
+} from '@flotilla/base';
 import type { ReadonlyApiClient } from './readonly-client.ts';
+import { checkedJson, restoreIntegers } from '../transport/large-integers.ts';
 
 /** The second argument of `validate` and `mutate`. */
 export interface AdmissionContext<T extends KubeObject> {
@@ -25,6 +33,8 @@ export interface AdmissionFunctions<T extends KubeObject> {
 
 interface Review<T extends KubeObject> extends Pick<AdmissionContext<T>, 'client' | 'logger' | 'signal'> {
   readonly step: 'validate' | 'mutate';
+  /** The request with its large integers as bigints, if it has any. Default: the request. */
+  readonly exact?: JsonObject;
   readonly functions: AdmissionFunctions<T>;
   readonly onFailure: (error: unknown) => void;
 }
@@ -32,21 +42,23 @@ interface Review<T extends KubeObject> extends Pick<AdmissionContext<T>, 'client
 /** Returns the response to the `request` of an AdmissionReview. */
 export async function reviewAdmission<T extends KubeObject>(
   request: JsonObject,
-  { step, functions, onFailure, ...rest }: Review<T>,
+  { step, exact = request, functions, onFailure, ...rest }: Review<T>,
 ): Promise<object> {
   try {
     const object = request['object'] as T;
     const old = (request['oldObject'] ?? undefined) as T | undefined;
     // Otherwise an object that is older than a rule could never lose its finalizer.
-    if (old && deepEqual(withoutFinalizers(old), withoutFinalizers(object))) return { allowed: true };
+    if (old && deepEqual(withoutFinalizers(exact['oldObject'] as T), withoutFinalizers(exact['object'] as T)))
+      return { allowed: true };
     const context = { ...rest, old, user: isRecord(request['userInfo']) ? request['userInfo'] : {} };
     if (step === 'validate') return verdictOf(await functions.validate?.(object, context));
     const copy = structuredClone(object);
     const mutated: unknown = (await functions.mutate?.(copy, context)) ?? copy;
     if (!isRecord(mutated) || !isRecord(mutated['metadata'])) throw new TypeError('it must return the whole object');
-    const patch = diffAsJsonPatch(object, JSON.parse(JSON.stringify(mutated)));
+    const restored = exact === request ? mutated : restoreIntegers(mutated, exact['object']);
+    const patch = diffAsJsonPatch(exact['object'], parseExactJson(checkedJson(restored)));
     if (patch.length === 0) return { allowed: true };
-    return { allowed: true, patchType: 'JSONPatch', patch: Buffer.from(JSON.stringify(patch)).toString('base64') };
+    return { allowed: true, patchType: 'JSONPatch', patch: Buffer.from(stringifyExactJson(patch)).toString('base64') };
   } catch (error) {
     onFailure(error);
     return { allowed: false, status: { code: 500, message: `${step} failed: ${errorMessageOf(error)}` } };
@@ -69,7 +81,7 @@ function verdictOf(denial: Denial): object {
 /** Returns the RFC 6902 operations that turn one JSON value into another. An array that differs is replaced. */
 function diffAsJsonPatch(before: unknown, after: unknown, path = ''): readonly object[] {
   if (!isRecord(before) || !isRecord(after))
-    return JSON.stringify(before) === JSON.stringify(after) ? [] : [{ op: 'replace', path, value: after }];
+    return stringifyExactJson(before) === stringifyExactJson(after) ? [] : [{ op: 'replace', path, value: after }];
   return [...new Set([...Object.keys(before), ...Object.keys(after)])].flatMap((key) => {
     const at = `${path}/${key.replaceAll('~', '~0').replaceAll('/', '~1')}`;
     if (!Object.hasOwn(after, key)) return [{ op: 'remove', path: at }];

@@ -8,7 +8,7 @@ import { type ConfigMap, applyJsonPatch, builtinKinds, configMaps, nodes, secret
 import { validatingWebhookConfigurations } from '@flotilla/api';
 import { createMemoryServer, withFaults } from '@flotilla/api-client';
 import { type ControllerDefinition, operatorManifests, runController } from '@flotilla/api-client/controller';
-import { createManualClock, silentLogger } from '@flotilla/base';
+import { createManualClock, silentLogger, stringifyExactJson } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 
@@ -60,7 +60,9 @@ async function startBench(t: Test) {
     const post = async (path: string, question: object) => {
       const tls = { ca: await readBundle(), servername: 'maps.ops.svc', agent: false };
       const sent = request({ ...tls, host: '127.0.0.1', port, path, method: 'POST' });
-      const [answer] = (await once(sent.end(JSON.stringify({ request: question })), 'response')) as [IncomingMessage];
+      const [answer] = (await once(sent.end(stringifyExactJson({ request: question })), 'response')) as [
+        IncomingMessage,
+      ];
       const { serialNumber } = (answer.socket as TLSSocket).getPeerCertificate();
       return { serialNumber, ...((await json(answer)) as { response: { allowed: boolean; patch?: string } }).response };
     };
@@ -174,4 +176,13 @@ t.test("a webhook for a built-in kind fails closed, but can't block the operator
   );
   t.throws(() => operatorManifests({ ...operator, leaseNamespace: undefined }, { image: 'i' }), /set "leaseNamespace"/);
   t.end();
+});
+
+t.test('a patch from `mutate` keeps the large integers of a list that it changes', async (t) => {
+  const { start } = await startBench(t);
+  const { post } = await start({
+    mutate: (object) => Object.assign(object, { ids: [...(Reflect.get(object, 'ids') as number[]), 1] }),
+  });
+  const { patch = '' } = await post('/mutate', { object: { ...map(), ids: [9007199254740993n] } });
+  t.equal(atob(patch), '[{"op":"replace","path":"/ids","value":[9007199254740993,1]}]');
 });

@@ -10,7 +10,7 @@
  *     f:NAME    a field of an object            k:{"name":"web"}   an item of a list of objects, by its keys
  *     v:"x"     a value in a list that is a set  i:3                an item by its index
  */
-import { isRecord } from '@flotilla/base';
+import { isRecord, parseExactJson, stringifyExactJson } from '@flotilla/base';
 import { withGoEscapes, withoutGoEscapes } from '../protobuf/go-json.ts';
 
 export interface FieldSet {
@@ -221,8 +221,8 @@ function elementText(element: string): string {
     case 'f':
       return `.${rest}`;
     case 'k': {
-      const keys = JSON.parse(rest) as Readonly<Record<string, unknown>>;
-      const pairs = Object.entries(keys).map(([key, value]) => `${key}=${JSON.stringify(value)}`);
+      const keys = parseExactJson(rest) as Readonly<Record<string, unknown>>;
+      const pairs = Object.entries(keys).map(([key, value]) => `${key}=${stringifyExactJson(value)}`);
       return `[${pairs.join(',')}]`;
     }
     case 'v':

@@ -4,7 +4,7 @@
  * the annotation without a conflict, even if another manager is recorded for them. The annotation is kept up to date
  * for clients that still read it.
  */
-import { isRecord } from '@flotilla/base';
+import { isRecord, parseExactJson } from '@flotilla/base';
 import type { Kind } from '../kind.ts';
 import { inOrder } from '../object-rules.ts';
 import type { KubeObject } from '../object.ts';
@@ -20,7 +20,7 @@ export const kubectl = 'kubectl';
 
 function parsed(text: string): unknown {
   try {
-    return JSON.parse(text);
+    return parseExactJson(text);
   } catch {
     // Any client can write anything into an annotation, so invalid JSON is treated as if there were no annotation.
     return undefined;

@@ -2,7 +2,7 @@
  * Splits a value into the parts that server-side apply can assign to different managers: the fields of a struct, the
  * entries of a map, and the items of a list. Scalars and atomic values have no parts.
  */
-import { isRecord } from '@flotilla/base';
+import { isRecord, stringifyExactJson } from '@flotilla/base';
 import type { Field, Merging, Schema } from '../schema/schema.ts';
 
 export type JsonRecord = Readonly<Record<string, unknown>>;
@@ -155,7 +155,7 @@ function itemsOf(
 
 /** Returns the path element that identifies a list item in a field set, such as `k:{"name":"web"}` or `v:"x"`. */
 export function itemElement(shape: Shape, item: unknown): string | undefined {
-  return shape.type === 'items' ? keyElement(shape, item) : `v:${JSON.stringify(item)}`;
+  return shape.type === 'items' ? keyElement(shape, item) : `v:${stringifyExactJson(item)}`;
 }
 
 /**
@@ -172,7 +172,7 @@ export function keyElement(
   for (const key of sortedKeys) {
     // A key field that is null is still used as a key. Validation reports its wrong type later.
     const given = value[key] === undefined ? (schema.fields[key]?.initial ?? schema.fields[key]?.unset) : value[key];
-    if (given !== undefined) pairs += `${pairs === '' ? '' : ','}${JSON.stringify(key)}:${JSON.stringify(given)}`;
+    if (given !== undefined) pairs += `${pairs === '' ? '' : ','}${JSON.stringify(key)}:${stringifyExactJson(given)}`;
   }
   return pairs === '' ? undefined : `k:{${pairs}}`;
 }

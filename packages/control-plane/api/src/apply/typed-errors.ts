@@ -3,7 +3,7 @@
  * the schema, values of the wrong type, and list items with missing or duplicate keys
  * (sigs.k8s.io/structured-merge-diff `typed`).
  */
-import { isRecord } from '@flotilla/base';
+import { isRecord, stringifyExactJson, isJsonNumber } from '@flotilla/base';
 import { collectErrors, errorsToTell } from '../field-error.ts';
 import { type Schema, anything } from '../schema/schema.ts';
 import { pathText } from './field-set.ts';
@@ -103,7 +103,7 @@ function elementOf(
     if (value === null) return { problem: `${without}'s an explicit null` };
     if (isRecord(value)) return { problem: `${without}'s a map type` };
     if (Array.isArray(value)) return { problem: 'not supported: associative list with lists as elements' };
-    return { key: `v:${JSON.stringify(value)}` };
+    return { key: `v:${stringifyExactJson(value)}` };
   }
   if (shape.type !== 'items') return { key: `i:${index}` };
   if (value === null) return { problem: 'associative list with keys may not have a null element' };
@@ -117,7 +117,7 @@ function elementOf(
 /** Formats a value as Go prints it with `%v`. */
 function plainText(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(plainText).join(' ')}]`;
-  if (!isRecord(value)) return value === null ? '<nil>' : typeof value === 'string' ? value : JSON.stringify(value);
+  if (!isRecord(value)) return value === null ? '<nil>' : typeof value === 'string' ? value : stringifyExactJson(value);
   const entries = Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1));
   return `map[${entries.map(([key, inner]) => `${key}:${plainText(inner)}`).join(' ')}]`;
 }
@@ -125,7 +125,7 @@ function plainText(value: unknown): string {
 /** Formats a value as Go prints it with `%#v`. */
 function sourceText(value: unknown): string {
   if (Array.isArray(value)) return `[]interface {}{${value.map(sourceText).join(', ')}}`;
-  if (!isRecord(value)) return value === null ? 'interface {}(nil)' : JSON.stringify(value);
+  if (!isRecord(value)) return value === null ? 'interface {}(nil)' : stringifyExactJson(value);
   const entries = Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1));
   const texts = entries.map(([key, inner]) => `${JSON.stringify(key)}:${sourceText(inner)}`);
   return `map[string]interface {}{${texts.join(', ')}}`;
@@ -148,7 +148,7 @@ function scalarErrors({ type }: Schema, value: unknown): readonly TypedError[] {
     case 'int32':
     case 'int64':
     case 'double':
-      return typeof value === 'number'
+      return isJsonNumber(value)
         ? []
         : wrong(`expected numeric (int or float), got ${goType === 'object' ? 'map[string]interface {}' : goType}`);
     case 'intOrString':

@@ -1,5 +1,5 @@
 /** Helpers for the untyped JSON values of custom resources, whose structure is described only by the CRD's schema. */
-import type { JsonObject } from '@flotilla/base';
+import { type JsonObject, isJsonNumber } from '@flotilla/base';
 
 /**
  * Returns the object's own property `key`. Inherited properties are ignored, so that `constructor` does not appear to
@@ -19,5 +19,5 @@ export const wholeValue = '<nil>';
 
 /** Converts a string, number or boolean to a string. Returns the empty string for any other value. */
 export function scalarText(value: unknown): string {
-  return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean' ? String(value) : '';
+  return typeof value === 'string' || isJsonNumber(value) || typeof value === 'boolean' ? String(value) : '';
 }

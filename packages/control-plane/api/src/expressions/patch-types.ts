@@ -2,6 +2,7 @@
  * The CEL types that mutating admission policies use: `JSONPatch{op: 'add', …}`, and `Object.spec{…}` for apply
  * configurations.
  */
+import { toJsonNumber } from '@flotilla/base';
 import {
   type CelType,
   type Functions,
@@ -71,12 +72,12 @@ function jsonOfMade({ typeName, fields }: Made, isPatch: boolean): unknown {
  * @throws Error if the value cannot be represented in JSON
  */
 export function celValueToJson(value: Value): unknown {
-  if (typeof value === 'bigint') return Number(value);
+  if (typeof value === 'bigint') return toJsonNumber(value);
   if (typeof value !== 'object' || value === null) return value;
   if (value instanceof Uint8Array) return Buffer.from(value).toString('base64');
   switch (value.kind) {
     case 'uint':
-      return Number(value.value);
+      return toJsonNumber(value.value);
     case 'timestamp':
       return timestampText(value);
     case 'duration':

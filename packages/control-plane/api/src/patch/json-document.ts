@@ -9,7 +9,7 @@
  * The cost of an operation is bounded by its size, with two exceptions that have separate limits: each `copy` can
  * double the size of the document, and an insertion into a long list shifts all later items.
  */
-import { isRecord } from '@flotilla/base';
+import { isRecord, parseExactJson, stringifyExactJson } from '@flotilla/base';
 import { deepEqual } from '../object-rules.ts';
 import { jsonMaxDepth } from '../schema/parse-json.ts';
 import { unprocessable } from '../status.ts';
@@ -121,14 +121,14 @@ export class JsonDocument {
     const value = valueAt(this.#placeOf(from));
     if (value === undefined) return false;
     checkDepth(value);
-    const text = JSON.stringify(value);
+    const text = stringifyExactJson(value);
     this.#copiedBytes += Buffer.byteLength(text);
     if (this.#copiedBytes > copiedMaxBytes) {
       throw unprocessable(
         `Unable to complete the copy, the accumulated size increase of copy is ${this.#copiedBytes}, exceeding the limit ${copiedMaxBytes}`,
       );
     }
-    return this.#insert(this.#placeOf(path), JSON.parse(text));
+    return this.#insert(this.#placeOf(path), parseExactJson(text));
   }
 
   equals(path: string, value: unknown): boolean {

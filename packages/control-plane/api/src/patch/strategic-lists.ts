@@ -2,7 +2,7 @@
  * List merging for strategic merge patch. Lists of objects are merged by a merge key, and lists of scalars are merged
  * as sets.
  */
-import { type JsonObject, isRecord } from '@flotilla/base';
+import { type JsonObject, isRecord, stringifyExactJson } from '@flotilla/base';
 import { badRequest } from '../status.ts';
 import type { Steps } from '../steps.ts';
 
@@ -31,7 +31,7 @@ export function isMarked(value: unknown): boolean {
 
 function requireMergeKey(item: unknown, mergeKey: string): unknown {
   if (!isRecord(item) || item[mergeKey] === undefined) {
-    throw badRequest(`map: ${JSON.stringify(item)} does not contain declared merge key: ${mergeKey}`);
+    throw badRequest(`map: ${stringifyExactJson(item)} does not contain declared merge key: ${mergeKey}`);
   }
   return item[mergeKey];
 }
@@ -66,7 +66,7 @@ function checkRepeats(items: readonly unknown[], mergeKey: string): void {
 function checkOrder(keys: readonly unknown[], order: readonly unknown[]): void {
   const matched = order.reduce<number>((count, key) => (key === keys[count] ? count + 1 : count), 0);
   if (order.length === 0 || matched >= keys.length) return;
-  const [patched, wanted] = [keys, order].map((list) => JSON.stringify(list));
+  const [patched, wanted] = [keys, order].map((list) => stringifyExactJson(list));
   throw badRequest(`The order in patch list: ${patched} doesn't match $setElementOrder list: ${wanted}`);
 }
 
@@ -99,7 +99,7 @@ export function* mergeObjectLists(target: readonly unknown[], patch: ObjectListP
   const merged = [...target];
   const places = placesByKey(target, mergeKeyOf);
   for (const item of items.filter(isMarked)) {
-    if (!says(item, 'delete')) throw badRequest(`Unknown patch type found: ${JSON.stringify(item)}`);
+    if (!says(item, 'delete')) throw badRequest(`Unknown patch type found: ${stringifyExactJson(item)}`);
     const key = mergeKeyOf(item);
     for (const place of places.get(key) ?? []) merged[place] = deletedItem;
     places.delete(key);

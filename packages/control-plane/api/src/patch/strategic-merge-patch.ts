@@ -10,7 +10,7 @@
  *     containers: [{name: a, image: 2}, {name: b, $patch: delete}, {name: c}]   gives
  *     containers: [{name: a, image: 2}, {name: c}]
  */
-import { type JsonObject, isRecord } from '@flotilla/base';
+import { type JsonObject, isRecord, stringifyExactJson } from '@flotilla/base';
 import { getOwnEntry } from '../object-rules.ts';
 import { badRequest } from '../status.ts';
 import { type Steps, atOnce } from '../steps.ts';
@@ -156,7 +156,7 @@ function* mergeObject(schema: Schema | undefined, target: JsonObject, patch: Jso
   const directive = patch[patchDirective];
   if (directive === 'delete') return {};
   if (directive === 'replace') return withoutDirectives(patch) as JsonObject;
-  if (directive !== undefined) throw badRequest(`Unknown patch type found: ${JSON.stringify(directive)}`);
+  if (directive !== undefined) throw badRequest(`Unknown patch type found: ${stringifyExactJson(directive)}`);
   const merged = new Map(Object.entries(retained(target, patch)));
   for (const key of patchedKeys(patch)) {
     const value = patch[key] === null ? undefined : yield* mergeKey(schema, { old: merged.get(key), patch, key });

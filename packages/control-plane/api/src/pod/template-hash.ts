@@ -3,7 +3,7 @@
  * key order. The hash differs from the one Kubernetes computes from the Go structs, but nothing depends on the exact
  * value.
  */
-import { isRecord } from '@flotilla/base';
+import { isRecord, stringifyExactJson } from '@flotilla/base';
 import type { PodTemplateSpec } from '../object.ts';
 import { safeEncoded } from '../random-name.ts';
 
@@ -18,7 +18,7 @@ function fnv1a(text: string): number {
 
 /** Serializes a value as JSON with sorted keys. Undefined fields are omitted. */
 export function stableJson(value: unknown): string {
-  return JSON.stringify(value, (_key, inner: unknown) => {
+  return stringifyExactJson(value, (_key, inner: unknown) => {
     if (!isRecord(inner)) return inner;
     return Object.fromEntries(Object.entries(inner).sort(([a], [b]) => (a < b ? -1 : 1)));
   });

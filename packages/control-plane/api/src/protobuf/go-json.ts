@@ -3,17 +3,17 @@
  * JSON byte by byte. For example, the DaemonSet controller creates revisions endlessly if it sends `\u0026\u0026` in
  * the `data` of a ControllerRevision and gets `&&` back.
  */
-import { isRecord } from '@flotilla/base';
+import { isRecord, stringifyExactJson } from '@flotilla/base';
 
 const escaped = /[<>&\u2028\u2029]/gu;
 const integerKey = /[{,]"\d+":/u;
 
 /**
  * Serializes an API object as JSON. Only ControllerRevisions need Go's exact bytes, so other kinds use the faster
- * `JSON.stringify`.
+ * `stringifyExactJson`.
  */
 export function objectJson(object: { readonly kind?: string | undefined }): string {
-  return object.kind === 'ControllerRevision' ? goJson(object) : JSON.stringify(object);
+  return object.kind === 'ControllerRevision' ? goJson(object) : stringifyExactJson(object);
 }
 
 /**
@@ -21,7 +21,7 @@ export function objectJson(object: { readonly kind?: string | undefined }): stri
  * keys are sorted.
  */
 export function goJson(value: unknown): string {
-  const text = JSON.stringify(value);
+  const text = stringifyExactJson(value);
   return withGoEscapes(integerKey.test(text) ? inGoOrder(value) : text);
 }
 
@@ -46,7 +46,7 @@ export function withoutGoEscapes(json: string): string {
  */
 function inGoOrder(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map((item: unknown) => inGoOrder(item ?? null)).join(',')}]`;
-  if (!isRecord(value)) return JSON.stringify(value);
+  if (!isRecord(value)) return stringifyExactJson(value);
   const keys = Object.keys(value).filter((key) => value[key] !== undefined);
   if (/^\d+$/u.test(keys[0] ?? '')) keys.sort();
   return `{${keys.map((key) => `${JSON.stringify(key)}:${inGoOrder(value[key])}`).join(',')}}`;

@@ -2,7 +2,7 @@
  * Protobuf readers and writers for leaf values, such as strings, numbers, times and quantities. Some types that are a
  * single value in JSON are small messages in protobuf.
  */
-import { durationMs, errorMessageOf as textOf } from '@flotilla/base';
+import { durationMs, errorMessageOf as textOf, isJsonNumber } from '@flotilla/base';
 import { parseJson } from '../schema/parse-json.ts';
 import type { ScalarType } from '../schema/schema.ts';
 import { goJson } from './go-json.ts';
@@ -26,7 +26,7 @@ export interface Leaf {
 const { varint, fixed64, bytes } = wireTypes;
 
 function writeNumber(writer: WireWriter, value: unknown): void {
-  writer.varint(typeof value === 'number' ? value : 0);
+  writer.varint(isJsonNumber(value) ? value : 0);
 }
 
 /**
@@ -168,11 +168,11 @@ export const leaves: Readonly<Record<LeafType, Leaf>> = {
     write: (writer, value) => writer.varint(value === true ? 1 : 0),
   },
   int32: { wireType: varint, read: (reader) => reader.varint(), write: writeNumber },
-  int64: { wireType: varint, read: (reader) => reader.varint(), write: writeNumber },
+  int64: { wireType: varint, read: (reader) => reader.int64(), write: writeNumber },
   double: {
     wireType: fixed64,
     read: (reader) => reader.double(),
-    write: (writer, value) => writer.double(typeof value === 'number' ? value : 0),
+    write: (writer, value) => writer.double(isJsonNumber(value) ? Number(value) : 0),
   },
   quantity: { wireType: bytes, read: readQuantity, write: writeQuantity },
   intOrString: { wireType: bytes, read: readIntOrString, write: writeIntOrString },

@@ -74,6 +74,13 @@ export class WireReader {
    * @throws WireFormatError if the varint is malformed or its magnitude is 2^53 or more.
    */
   varint(): number {
+    const value = this.int64();
+    if (typeof value === 'number') return value;
+    throw new WireFormatError(`the number before byte ${this.#at} is too large`);
+  }
+
+  /** Like `varint`, but returns a bigint if the magnitude is 2^53 or more. */
+  int64(): number | bigint {
     let low = 0;
     let high = 0;
     for (let shift = 0; shift < 70; shift += 7) {
@@ -90,11 +97,10 @@ export class WireReader {
    * Combines the two parts of a varint into a signed integer.
    * @param high the bits above the lowest 28, which are in `low`.
    */
-  #signed(low: number, high: number): number {
+  #signed(low: number, high: number): number | bigint {
     const upper = high % 2 ** 36;
     const value = (upper < 2 ** 35 ? upper : upper - 2 ** 36) * 2 ** 28 + low;
-    if (Number.isSafeInteger(value)) return value;
-    throw new WireFormatError(`the number before byte ${this.#at} is too large`);
+    return Number.isSafeInteger(value) ? value : BigInt.asIntN(64, (BigInt(upper) << 28n) + BigInt(low));
   }
 
   double(): number {
@@ -132,7 +138,7 @@ export class WireReader {
   skip(): void {
     switch (this.wireType) {
       case wireTypes.varint:
-        this.varint();
+        this.int64();
         return;
       case wireTypes.bytes:
         this.#at = this.end();

@@ -37,17 +37,17 @@ export class WireWriter {
   }
 
   /** Writes an integer as a varint. A negative integer takes ten bytes, as in Go. */
-  varint(value: number): void {
-    if (value < 0) return this.#negative(value);
+  varint(value: number | bigint): void {
+    if (typeof value === 'bigint' || value < 0) return this.#long(value);
     let at = this.#reserve(varintSize(value));
     let rest = value;
     for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) this.#buffer[at++] = (rest % 0x80) + 0x80;
     this.#buffer[at] = rest;
   }
 
-  #negative(value: number): void {
-    let at = this.#reserve(10);
+  #long(value: number | bigint): void {
     let rest = BigInt.asUintN(64, BigInt(value));
+    let at = this.#reserve(Math.ceil(rest.toString(2).length / 7));
     for (; rest >= 0x80n; rest >>= 7n) this.#buffer[at++] = Number(rest & 0x7fn) + 0x80;
     this.#buffer[at] = Number(rest);
   }

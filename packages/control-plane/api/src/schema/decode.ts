@@ -83,10 +83,31 @@ function decodeValue(schema: Schema, value: unknown, walk: Walk): unknown {
       return decodeMap(schema.values, value, walk);
     default: {
       const decoded = scalarDecoders[schema.type](value);
-      if (decoded === undefined) throw wrongType(schema, value, walk);
-      return decoded;
+      if (decoded !== undefined) return decoded;
+      if (schema.type === 'int64' && typeof value === 'bigint') return decodeLargeInteger(value, walk);
+      throw wrongType(schema, value, walk);
     }
   }
+}
+
+/**
+ * The int64 fields that may hold a bigint, although their type says `number`. Code that computes with one of them must
+ * convert it first. The other int64 fields are counts, sizes and IDs that never come near 2^53.
+ */
+const largeIntegerFields: ReadonlySet<unknown> = new Set([
+  'activeDeadlineSeconds',
+  'int',
+  'ints',
+  'observedGeneration',
+  'revision',
+  'startingDeadlineSeconds',
+  'terminationGracePeriodSeconds',
+  'tolerationSeconds',
+]);
+
+function decodeLargeInteger(value: bigint, { steps }: Walk): bigint {
+  if (largeIntegerFields.has(steps.findLast((step) => typeof step === 'string'))) return value;
+  throw undecodableError(`json: ${pathText(steps, { indexes: true })} does not support integers beyond 2^53`);
 }
 
 function decodeList(schema: Schema, list: readonly unknown[], walk: Walk): unknown {

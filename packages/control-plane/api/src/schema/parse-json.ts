@@ -1,4 +1,5 @@
 /** Parses untrusted JSON with a limit on the nesting depth, because later code traverses the result recursively. */
+import { parseExactJson } from '@flotilla/base';
 
 /** Maximum nesting depth. Kubernetes allows 10,000; no object of any kind comes near either limit. */
 export const jsonMaxDepth = 1000;
@@ -27,11 +28,11 @@ function depthOf(text: string): number {
 }
 
 /**
- * Parses JSON text.
+ * Parses JSON text. Large integers are bigints.
  * @throws SyntaxError if the text is invalid or nested more deeply than `jsonMaxDepth`.
  */
 export function parseJson(text: string): unknown {
-  const value: unknown = JSON.parse(text);
+  const value: unknown = parseExactJson(text);
   // Short text is not scanned: each nesting level takes at least two characters, so it cannot exceed the limit.
   if (text.length > 2 * jsonMaxDepth && depthOf(text) > jsonMaxDepth) throw new SyntaxError('exceeded max depth');
   return value;

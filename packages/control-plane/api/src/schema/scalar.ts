@@ -2,7 +2,7 @@
  * Decodes scalar values: checks the JSON type, and normalizes quantities and times to the form that Kubernetes would
  * store. Error messages match those of Go's decoder, because clients print them.
  */
-import { OperatingError, durationMs } from '@flotilla/base';
+import { OperatingError, durationMs, isJsonNumber, parseExactJson } from '@flotilla/base';
 import { canonicalQuantity } from '../units/quantity.ts';
 import type { ScalarType } from './schema.ts';
 
@@ -18,7 +18,7 @@ export function undecodableError(text: string): OperatingError {
  */
 export function goJsonTypeName(value: unknown, wanted: string): string {
   if (Array.isArray(value)) return 'array';
-  if (typeof value === 'number') return wanted.startsWith('int') ? `number ${value}` : 'number';
+  if (isJsonNumber(value)) return wanted.startsWith('int') ? `number ${value}` : 'number';
   if (typeof value === 'boolean') return 'bool';
   return value === null ? 'null' : typeof value;
 }
@@ -64,8 +64,15 @@ function decodeBytes(value: unknown): string | undefined {
 }
 
 function decodeQuantity(value: unknown): string | undefined {
+  if (typeof value === 'bigint') return canonicalQuantity(String(value));
   if (typeof value !== 'string' && typeof value !== 'number') return undefined;
   return canonicalQuantity(value);
+}
+
+/** Rounds to a float64, and returns it as it is read back from the store. For example, 1e18 is then a bigint. */
+function decodeDouble(value: unknown): unknown {
+  if (!isJsonNumber(value)) return undefined;
+  return Number.isFinite(Number(value)) ? parseExactJson(String(Number(value))) : value;
 }
 
 const rfc3339 = /^(\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2})(\.\d+)?(?:Z|[+-]\d{2}:\d{2})$/u;
@@ -120,7 +127,7 @@ export const scalarDecoders: Readonly<Record<ScalarType, ScalarDecoder>> = {
   boolean: (value) => (typeof value === 'boolean' ? value : undefined),
   int32: (value) => (isInt32(value) ? value : undefined),
   int64: (value) => (Number.isSafeInteger(value) ? value : undefined),
-  double: (value) => (typeof value === 'number' ? value : undefined),
+  double: decodeDouble,
   intOrString: (value) => (typeof value === 'string' || isInt32(value) ? value : undefined),
   bytes: decodeBytes,
   quantity: decodeQuantity,

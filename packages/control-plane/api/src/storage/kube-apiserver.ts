@@ -3,7 +3,7 @@
  * version that is no longer served. Flotilla itself stores JSON of a served version, which kube-apiserver can also
  * read.
  */
-import { isRecord } from '@flotilla/base';
+import { isRecord, parseExactJson } from '@flotilla/base';
 import { builtinKinds } from '../kinds/index.ts';
 import type { KubeObject } from '../object.ts';
 import { decodeProtobuf, magic } from '../protobuf/decode.ts';
@@ -38,7 +38,7 @@ export function isProtobuf(value: Uint8Array): boolean {
  * @throws if the value is malformed, or its version cannot be converted.
  */
 export function fromKubeApiserver(value: Buffer): KubeObject {
-  const parsed: unknown = isProtobuf(value) ? decodeProtobuf(value, servedVersion) : JSON.parse(value.toString());
+  const parsed: unknown = isProtobuf(value) ? decodeProtobuf(value, servedVersion) : parseExactJson(value.toString());
   if (!isRecord(parsed)) throw new TypeError('a stored value is not an object');
   const json = parsed['apiVersion'] === 'apiextensions.k8s.io/v1beta1' ? definitionFromV1beta1(parsed) : parsed;
   const name = String(json['kind']);

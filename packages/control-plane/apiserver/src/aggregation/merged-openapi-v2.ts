@@ -3,7 +3,7 @@
  * single document.
  */
 import { type OpenApiV2Document, deepEqual } from '@flotilla/api';
-import { isRecord } from '@flotilla/base';
+import { isRecord, stringifyExactJson, parseExactJson } from '@flotilla/base';
 
 /** The spec of an aggregated API server, and the path prefixes that it serves. */
 export interface PublishedElsewhere {
@@ -37,7 +37,7 @@ function partOf(document: Json, name: string): Json {
 }
 
 function referencesIn(value: unknown): readonly string[] {
-  const found = JSON.stringify(value).matchAll(/"\$ref":"#\/definitions\/([^"]+)"/g);
+  const found = stringifyExactJson(value).matchAll(/"\$ref":"#\/definitions\/([^"]+)"/g);
   return [...found].map(([, name = '']) => name);
 }
 
@@ -68,11 +68,13 @@ function renamed(
     names.set(name, `${name}_v${number}`);
   }
   const rewritten = (value: unknown): unknown =>
-    JSON.parse(JSON.stringify(value), (key, part: unknown) => {
-      if (key !== '$ref' || typeof part !== 'string') return part;
-      const name = part.slice(reference.length);
-      return reference + (names.get(name) ?? name);
-    });
+    parseExactJson(
+      stringifyExactJson(value, (key, part) => {
+        if (key !== '$ref' || typeof part !== 'string') return part;
+        const name = part.slice(reference.length);
+        return reference + (names.get(name) ?? name);
+      }),
+    );
   const added = [...wanted].filter((name) => name in theirs && (!(name in taken) || names.has(name)));
   const definitions = added.map((name) => [names.get(name) ?? name, rewritten(theirs[name])] as const);
   return { definitions: Object.fromEntries(definitions) as Definitions, rewritten };

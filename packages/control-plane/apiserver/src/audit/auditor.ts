@@ -5,7 +5,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { type Status, microTimestamp, parseJson } from '@flotilla/api';
-import { type Clock, isRecord } from '@flotilla/base';
+import { type Clock, isRecord, stringifyExactJson } from '@flotilla/base';
 import type { Attributes } from '../request/attributes.ts';
 import type { User } from '../request/user.ts';
 import type { AuditLog } from './log-file.ts';
@@ -86,7 +86,7 @@ export function createAuditor(policy: AuditPolicy, log: AuditLog, clock: Clock):
           stageTimestamp: microTimestamp(clock.wallMs()),
           ...(Object.keys(annotations).length > 0 && { annotations }),
         };
-        log.write(`${JSON.stringify(event)}\n`);
+        log.write(`${stringifyExactJson(event)}\n`);
       };
       const shown = (object: unknown): unknown => (omitManagedFields ? withoutManagedFields(object) : object);
 

@@ -4,7 +4,6 @@
  * server is removed when its lease expires. The endpoints are never empty: if no server is ready, a server that can
  * still write lists its own address.
  */
-import { randomUUID } from 'node:crypto';
 import { type KubeObject, type Service, applyPatchType, isReason } from '@flotilla/api';
 import { type Clock, type Logger, allEnded, errorMessageOf, sleep } from '@flotilla/base';
 import { type EtcdClient, prefixRange } from '@flotilla/store-client';
@@ -13,6 +12,7 @@ import type { HealthCheck } from '../discovery/health.ts';
 import type { AddressRange } from '../registry/services/address-range.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
+import { newServerKey, serverKeyPrefix } from '../store/server-presence.ts';
 
 export interface AdvertisedAddress {
   /** The address at which pods reach this server. */
@@ -39,7 +39,6 @@ export interface AdvertiseOptions {
 const name = 'kubernetes';
 const namespace = 'default';
 const portName = 'https';
-const keyPrefix = '/flotilla/apiservers/';
 /** The TTL of the lease on an API server's key. kube-apiserver uses the same value. */
 const keyTtlSeconds = 15;
 /** Interval between periodic reconciliations, which revert changes that others made to the Service. */
@@ -60,7 +59,7 @@ export async function advertiseServer(options: AdvertiseOptions): Promise<void> 
 async function keepService(options: AdvertiseOptions): Promise<void> {
   const { own, context, storeWatch, clock, logger } = options;
   const { signal } = context;
-  const changes = changesBelow(storeWatch, [keyPrefix]);
+  const changes = changesBelow(storeWatch, [serverKeyPrefix]);
   while (!signal.aborted) {
     const ends = [signal, changes.next()];
     let pauseMs = repairEveryMs;
@@ -114,7 +113,7 @@ interface Presence {
 }
 
 function createPresence({ client, own }: AdvertiseOptions): Presence {
-  const key = `${keyPrefix}${randomUUID()}`;
+  const key = newServerKey();
   let lease: ReturnType<EtcdClient['lease']['keepAlive']> | undefined;
   return {
     async ensure() {
@@ -138,7 +137,7 @@ function createPresence({ client, own }: AdvertiseOptions): Presence {
  * advertise the address of one load balancer.
  */
 export async function readyServers(client: EtcdClient, signal: AbortSignal): Promise<readonly AdvertisedAddress[]> {
-  const { kvs } = await client.kv.range(prefixRange(keyPrefix), { signal });
+  const { kvs } = await client.kv.range(prefixRange(serverKeyPrefix), { signal });
   const values = new Set(kvs.map(({ value }) => Buffer.from(value).toString()));
   return [...values].sort().map((value) => JSON.parse(value) as AdvertisedAddress);
 }

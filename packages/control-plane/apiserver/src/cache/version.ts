@@ -3,6 +3,7 @@
  * as bytes outside the JavaScript heap. Only the labels and fields that selectors use are kept in parsed form, and code
  * that needs other fields parses the bytes.
  */
+import { parseExactJson, stringifyExactJson, mayHaveLargeInteger } from '@flotilla/base';
 import {
   type ApiError,
   type KubeObject,
@@ -50,7 +51,7 @@ const noLabels: Readonly<Record<string, string>> = {};
 
 /** Parses a cached version into an object. Each call returns a new copy. */
 export function parseVersion(version: Version): KubeObject {
-  return JSON.parse(version.bytes.toString()) as KubeObject;
+  return parseExactJson(version.bytes.toString()) as KubeObject;
 }
 
 const parsed = new WeakMap<Version, KubeObject>();
@@ -113,19 +114,26 @@ function versionOfValue(
 export interface Draft {
   readonly key: string;
   readonly value: Buffer;
+  readonly mayHaveLargeInteger: boolean;
   /** Returns the cache version of the draft, given the store revision at which it was written. */
   at(revision: number): Version;
 }
 
 export function createDraft(resource: Resource, key: string, written: KubeObject): Draft {
   const object = withoutRevision(written);
-  const value = Buffer.from(objectJson(object));
+  const json = objectJson(object);
+  const value = Buffer.from(json);
   const versionAt = (revision: number): Version =>
     needsConversion(resource)
       ? storedVersion(resource, key, value, revision)
       : versionOfValue(resource, key, { value, object }, revision);
   let last: Version | undefined;
-  return { key, value, at: (revision) => (last = last?.revision === revision ? last : versionAt(revision)) };
+  return {
+    key,
+    value,
+    mayHaveLargeInteger: mayHaveLargeInteger(json),
+    at: (revision) => (last = last?.revision === revision ? last : versionAt(revision)),
+  };
 }
 
 const lineFeed = 0x0a;
@@ -190,7 +198,7 @@ export function decodeStored(value: Uint8Array): KubeObject {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
   // A trailing line feed identifies JSON that kube-apiserver wrote, because Go's JSON encoder appends one.
   const isForeign = bytes.at(-1) === lineFeed || isProtobuf(bytes);
-  const object = isForeign ? fromKubeApiserver(bytes) : (JSON.parse(bytes.toString()) as KubeObject);
+  const object = isForeign ? fromKubeApiserver(bytes) : (parseExactJson(bytes.toString()) as KubeObject);
   if (typeof object.metadata.name !== 'string') throw new TypeError('a stored object has no metadata.name');
   return object;
 }
@@ -233,7 +241,7 @@ export function currentObject({ versions }: Resource, value: Uint8Array): KubeOb
  * revision.
  */
 export function encodeStored(object: KubeObject): Buffer {
-  return Buffer.from(JSON.stringify(withoutRevision(object)));
+  return Buffer.from(stringifyExactJson(withoutRevision(object)));
 }
 
 function withoutRevision(object: KubeObject): KubeObject {
@@ -248,6 +256,6 @@ function withoutRevision(object: KubeObject): KubeObject {
  * it stopped matching a selector.
  */
 export function departedVersion(last: Version, revision: number): Version {
-  const bytes = ownBytes(JSON.stringify(withRevision(parseVersion(last), revision)));
+  const bytes = ownBytes(stringifyExactJson(withRevision(parseVersion(last), revision)));
   return { ...last, revision, bytes };
 }

@@ -4,7 +4,7 @@
  * order and finish one status update before starting the next, so they all grant a contested name to the same
  * definition.
  */
-import { type Clock, type Logger, type TaskGroup, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, type TaskGroup, errorMessageOf, sleep, stringifyExactJson } from '@flotilla/base';
 import { type Metrics, workQueueMetrics } from '@flotilla/base/metrics';
 import {
   type ConversionOf,
@@ -169,7 +169,7 @@ async function writeStatus(
         operation: 'patch',
         target,
         subresource: 'status',
-        body: JSON.stringify({ metadata: { uid, resourceVersion, ...(finalizers && { finalizers }) }, status }),
+        body: stringifyExactJson({ metadata: { uid, resourceVersion, ...(finalizers && { finalizers }) }, status }),
         contentType: 'application/merge-patch+json',
         fieldManager: 'kube-apiserver',
         force: false,

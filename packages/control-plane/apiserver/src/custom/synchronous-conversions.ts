@@ -3,6 +3,7 @@
  * that is not available yet, it is aborted with an exception and run again after the webhook has responded. Each
  * operation keeps its own conversion results, so concurrent writes do not interfere with each other.
  */
+import { stringifyExactJson } from '@flotilla/base';
 import type { Conversion, Kind, KubeObject } from '@flotilla/api';
 
 type Convert = (objects: readonly KubeObject[], kind: Kind) => Promise<readonly KubeObject[]>;
@@ -27,7 +28,7 @@ class ConversionNeeded extends Error {
   }
 }
 
-const keyOf = (object: KubeObject, { apiVersion }: Kind): string => `${apiVersion} ${JSON.stringify(object)}`;
+const keyOf = (object: KubeObject, { apiVersion }: Kind): string => `${apiVersion} ${stringifyExactJson(object)}`;
 
 export function synchronousConversions(
   convert: Convert,

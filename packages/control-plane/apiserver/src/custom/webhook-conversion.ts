@@ -4,7 +4,7 @@
  * only labels and annotations.
  */
 import { randomUUID } from 'node:crypto';
-import { isRecord, errorMessageOf } from '@flotilla/base';
+import { isRecord, errorMessageOf, stringifyExactJson } from '@flotilla/base';
 import {
   type Conversion,
   type CustomResourceConversion,
@@ -99,7 +99,7 @@ function* questionsOf(objects: readonly KubeObject[]): Generator<readonly KubeOb
   let question: KubeObject[] = [];
   let bytes = 0;
   for (const object of objects) {
-    const own = Buffer.byteLength(JSON.stringify(object));
+    const own = Buffer.byteLength(stringifyExactJson(object));
     if (question.length > 0 && bytes + own > questionMaxBytes) {
       yield question;
       [question, bytes] = [[], 0];
@@ -126,7 +126,9 @@ function convertedObjects(
   if (!isRecord(response)) throw new Error('no response provided');
   const { result, convertedObjects: objects = [] } = response;
   if (version === 'v1' && response['uid'] !== uid) {
-    throw new Error(`expected response.uid=${JSON.stringify(uid)}, got ${JSON.stringify(response['uid'] ?? '')}`);
+    throw new Error(
+      `expected response.uid=${stringifyExactJson(uid)}, got ${stringifyExactJson(response['uid'] ?? '')}`,
+    );
   }
   const { status = '', message = '' } = isRecord(result) ? result : {};
   if (status !== 'Success') {

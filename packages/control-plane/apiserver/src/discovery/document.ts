@@ -2,7 +2,7 @@
 import { type Hash, createHash } from 'node:crypto';
 import process from 'node:process';
 import { type Steps, gitVersion, kubernetesVersion } from '@flotilla/api';
-import { ByteCollector, isRecord } from '@flotilla/base';
+import { ByteCollector, isRecord, stringifyExactJson } from '@flotilla/base';
 import { type Answer, type Exchange, jsonType } from '../http/exchange.ts';
 
 export interface Document {
@@ -20,7 +20,7 @@ const etagOf = (hash: Hash): string => `"${hash.digest('hex').toUpperCase()}"`;
 export const contentHash = ({ etag }: Document): string => etag.slice(1, -1);
 
 export function jsonDocument(value: unknown): Document {
-  return createDocument(JSON.stringify(value));
+  return createDocument(stringifyExactJson(value));
 }
 
 /** Joins the pieces of a large document, which may be megabytes in size, and yields after each. */
@@ -44,9 +44,9 @@ const splitFields: ReadonlySet<string> = new Set(['paths', 'definitions', 'compo
 function* jsonPieces(value: object, before = ''): Generator<Buffer, void> {
   let separator = `${before}{`;
   for (const [key, inner] of Object.entries(value) as [string, unknown][]) {
-    const start = `${separator}${JSON.stringify(key)}:`;
+    const start = `${separator}${stringifyExactJson(key)}:`;
     if (splitFields.has(key) && isRecord(inner)) yield* jsonPieces(inner, start);
-    else yield Buffer.from(start + JSON.stringify(inner));
+    else yield Buffer.from(start + stringifyExactJson(inner));
     separator = ',';
   }
   yield Buffer.from(separator === ',' ? '}' : `${separator}}`);

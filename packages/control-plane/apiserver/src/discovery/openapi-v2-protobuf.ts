@@ -2,6 +2,7 @@
  * Encodes an OpenAPI v2 document as protobuf. The structure mirrors the JSON: maps become lists of name-value pairs in
  * the same order, and the value of each extension is embedded as YAML (written as JSON, which is valid YAML).
  */
+import { stringifyExactJson } from '@flotilla/base';
 import type {
   OpenApiV2Document,
   OpenApiV2Operation,
@@ -66,7 +67,7 @@ function extensions(source: OpenApiV2Schema | OpenApiV2Operation): Named<{ reado
   const all = Object.entries(source) as [string, unknown][];
   return all
     .filter(([name]) => name.startsWith('x-'))
-    .map(([name, value]) => ({ name, value: { yaml: JSON.stringify(value) } }));
+    .map(([name, value]) => ({ name, value: { yaml: stringifyExactJson(value) } }));
 }
 
 function pathItem({

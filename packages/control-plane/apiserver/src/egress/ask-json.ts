@@ -15,6 +15,7 @@ import {
   underHttps,
   limitInterimResponses,
   readBytes,
+  stringifyExactJson,
 } from '@flotilla/base';
 
 /** The TLS settings of a request. Certificates and keys are in PEM format. */
@@ -159,7 +160,7 @@ function secured(plain: Duplex, { url, tls = {} }: JsonQuestion): Duplex {
 }
 
 function send({ method, url, headers, body }: JsonQuestion, options: RequestOptions): ClientRequest {
-  const text = body === undefined ? undefined : JSON.stringify(body);
+  const text = body === undefined ? undefined : stringifyExactJson(body);
   const request = (url.protocol === 'http:' ? httpRequest : httpsRequest)(url, {
     ...options,
     method,

@@ -15,7 +15,7 @@ import {
   groupResourceOf,
   timeout,
 } from '@flotilla/api';
-import { decodeUtf8, sleep, startTimer, systemClock } from '@flotilla/base';
+import { decodeUtf8, sleep, startTimer, systemClock, stringifyExactJson } from '@flotilla/base';
 import {
   type CallContext,
   Encoded,
@@ -178,7 +178,7 @@ async function get({ dispatch }: ResourcesService, message: flotilla.v1.GetReque
   const { target, subresource } = call.info;
   const found = await dispatch.get(target, subresource, message.resource_version, call);
   call.audited?.answered(found.object);
-  const object = found.json ?? Buffer.from(JSON.stringify(found.object()));
+  const object = found.json ?? Buffer.from(stringifyExactJson(found.object()));
   return { response: { object }, bytes: object.length };
 }
 
@@ -336,7 +336,8 @@ async function write(
     { operation, target, subresource, body, contentType, fieldManager, force },
     writeContext(message, call),
   );
-  const brief = message.metadata_only && JSON.stringify({ metadata: { ...answer.metadata, managedFields: undefined } });
+  const brief =
+    message.metadata_only && stringifyExactJson({ metadata: { ...answer.metadata, managedFields: undefined } });
   return { code: isNew ? 201 : 200, response: objectResponse(answer, call, brief ? Buffer.from(brief) : json) };
 }
 
@@ -386,7 +387,7 @@ async function writeMany<Message extends ResourceMessage>(
   // Start all writes at once, so that those of one event loop iteration reach the store together and share a log record.
   const outcomes = messages.map((message, index) =>
     serve(service, index === 0 ? first : requestOf(message), timed, (call) => handle(service, message, call)).catch(
-      (error: unknown) => ({ rejection: Buffer.from(JSON.stringify(errorToStatus(error))) }),
+      (error: unknown) => ({ rejection: Buffer.from(stringifyExactJson(errorToStatus(error))) }),
     ),
   );
   return { outcomes: await Promise.all(outcomes) };
@@ -405,7 +406,7 @@ function checkBatch(messages: readonly ResourceMessage[]): void {
 function discover({ registry, namedGroups }: ResourcesService): flotilla.v1.IDiscoverResponse {
   const core = groupDiscoveryList(registry.kinds.current.kinds, 'core');
   const lists = [core, { ...core, items: namedGroups() }];
-  return { documents: lists.map((document) => Buffer.from(JSON.stringify(document))) };
+  return { documents: lists.map((document) => Buffer.from(stringifyExactJson(document))) };
 }
 
 function writeContext(message: WriteMessage, { user, impersonator, signal, audited }: ResourceCall): WriteContext {
@@ -436,7 +437,7 @@ function objectResponse(
   json?: Buffer,
 ): flotilla.v1.IObjectResponse {
   audited?.answered(() => object);
-  return { object: json ?? Buffer.from(JSON.stringify(object)) };
+  return { object: json ?? Buffer.from(stringifyExactJson(object)) };
 }
 
 /** The option that lists and watches share. */
@@ -462,7 +463,7 @@ function encodedOutput(message: ReadMessage, kind: Kind, output: WatchOutput): B
       output,
       false,
     );
-    return encodedEvent('BOOKMARK', Buffer.from(JSON.stringify(object)));
+    return encodedEvent('BOOKMARK', Buffer.from(stringifyExactJson(object)));
   }
   const { type, version } = output;
   const form = `${type} ${kind.apiVersion} gRPC ${message.omit_managed_fields}`;

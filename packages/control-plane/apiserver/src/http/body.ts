@@ -1,5 +1,5 @@
 /** Reads the body of an HTTP request, up to a size limit, and converts it to JSON text. */
-import { errorMessageOf, ByteCollector } from '@flotilla/base';
+import { errorMessageOf, ByteCollector, stringifyExactJson } from '@flotilla/base';
 import {
   type Codec,
   applyPatchType,
@@ -99,7 +99,7 @@ function yamlText(body: Buffer): Promise<string> {
 function protobufText(body: Buffer): string {
   if (body.length === 0) return '';
   try {
-    return JSON.stringify(decodeProtobuf(body));
+    return stringifyExactJson(decodeProtobuf(body));
   } catch (error) {
     throw badRequest(`cannot decode the protobuf body: ${errorMessageOf(error)}`, error);
   }

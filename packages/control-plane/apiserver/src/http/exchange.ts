@@ -1,4 +1,5 @@
 /** Defines the request that HTTP handlers receive (`Exchange`) and the responses that they return. */
+import { stringifyExactJson } from '@flotilla/base';
 import type { HttpRequest } from '@flotilla/wire';
 import type { AuditedRequest } from '../audit/auditor.ts';
 import type { RequestContext } from '../registry/request.ts';
@@ -48,14 +49,14 @@ export interface StreamAnswer {
 export const jsonType = 'application/json';
 
 export function jsonAnswer(code: number, value: unknown, headers: Headers = {}): Answer {
-  return { code, headers: { 'content-type': jsonType, ...headers }, body: JSON.stringify(value) };
+  return { code, headers: { 'content-type': jsonType, ...headers }, body: stringifyExactJson(value) };
 }
 
 /**
  * Serializes an API object as JSON with a trailing newline, as Kubernetes does. Other documents, such as `/version`,
  * have no trailing newline.
  */
-export const apiObjectJson = (value: unknown): string => `${JSON.stringify(value)}\n`;
+export const apiObjectJson = (value: unknown): string => `${stringifyExactJson(value)}\n`;
 
 export function apiObjectAnswer(value: unknown, headers: Headers = {}): Answer {
   return { code: 200, headers: { 'content-type': jsonType, ...headers }, body: apiObjectJson(value) };

@@ -1,4 +1,5 @@
 /** Defines the response encodings that clients can request: JSON, YAML and protobuf. */
+import { stringifyExactJson } from '@flotilla/base';
 import { encodeProtobuf, encodeWatchFrame, hasProtobuf, objectJson } from '@flotilla/api';
 import { jsonType } from './exchange.ts';
 
@@ -26,7 +27,7 @@ export const json: Format = {
   streamType: jsonType,
   has: () => true,
   encode: (value) => `${objectJson(value)}\n`,
-  frame: (type, object) => Buffer.from(`${JSON.stringify({ type, object })}\n`),
+  frame: (type, object) => Buffer.from(`${stringifyExactJson({ type, object })}\n`),
 };
 
 /** YAML is served as JSON, which is valid YAML. */

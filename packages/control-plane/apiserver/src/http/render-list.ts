@@ -2,6 +2,7 @@
  * Encodes a list in the negotiated shape and format. The objects are parsed, converted and encoded one group at a time,
  * so the cost of a step doesn't depend on the length of the list.
  */
+import { stringifyExactJson } from '@flotilla/base';
 import { type Kind, type ListMeta, encodeProtobufItems, frameProtobufItems, objectJson } from '@flotilla/api';
 import { sizeOfVersion } from '../cache/packed-version.ts';
 import type { Version } from '../cache/version.ts';
@@ -69,7 +70,7 @@ function jsonList(rendering: Rendering, { versions, metadata }: Listed): Body {
   const empty =
     shape === 'table' ? table(rendering, [], metadata, true) : { ...listType(rendering), metadata, items: [] };
   // The items or rows are the last field.
-  const start = Buffer.from(JSON.stringify(empty).slice(0, -']}'.length));
+  const start = Buffer.from(stringifyExactJson(empty).slice(0, -']}'.length));
   function* parts(): Generator<Buffer, void> {
     let [before, left] = [start, versions.length];
     for (const group of groupsOf(versions, sizeOfVersion)) {
@@ -93,7 +94,7 @@ function jsonItems(rendering: Rendering, versions: readonly Version[]): readonly
   if (shape === 'object') return versions.flatMap((version) => [comma, bytesIn(kind, version)]).slice(1);
   const objects = versions.map((version) => objectIn(kind, version));
   const items = shape === 'table' ? table(rendering, objects, {}, false).rows : objects.map(metadataOnly);
-  return [Buffer.from(JSON.stringify(items)).subarray(1, -1)];
+  return [Buffer.from(stringifyExactJson(items)).subarray(1, -1)];
 }
 
 /** Returns true for a custom resource. The list items of a built-in kind have no `apiVersion` and `kind`. */
@@ -107,7 +108,7 @@ const laterItemStart = Buffer.from(',{');
 /** Cuts `apiVersion` and `kind` off each object's JSON. Only an object in another API version is parsed. */
 function untypedItems(kind: Kind, versions: readonly Version[]): readonly Buffer[] {
   const type = { apiVersion: kind.apiVersion, kind: kind.kind };
-  const head = Buffer.from(`${JSON.stringify(type).slice(0, -1)},`);
+  const head = Buffer.from(`${stringifyExactJson(type).slice(0, -1)},`);
   return versions.flatMap((version, index) => {
     const { bytes } = version;
     const typed = head.equals(bytes.subarray(0, head.length))

@@ -1,4 +1,5 @@
 /** Encodes objects and watch events in the negotiated shape and format. */
+import { stringifyExactJson } from '@flotilla/base';
 import {
   type IncludeObject,
   type Kind,
@@ -44,7 +45,9 @@ export function objectIn(kind: Kind, version: Version): KubeObject {
 }
 
 export function bytesIn(kind: Kind, version: Version): Buffer {
-  return version.apiVersion === kind.apiVersion ? version.bytes : Buffer.from(JSON.stringify(objectIn(kind, version)));
+  return version.apiVersion === kind.apiVersion
+    ? version.bytes
+    : Buffer.from(stringifyExactJson(objectIn(kind, version)));
 }
 
 const headOf = (type: WatchItem['type']): Buffer => Buffer.from(`{"type":"${type}","object":`);

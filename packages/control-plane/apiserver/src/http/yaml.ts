@@ -1,4 +1,5 @@
 /** Converts YAML request bodies to JSON. */
+import { stringifyExactJson } from '@flotilla/base';
 import { badRequest, jsonMaxDepth } from '@flotilla/api';
 import type { YamlPosition } from '@flotilla/base/parse-yaml';
 
@@ -10,7 +11,7 @@ import type { YamlPosition } from '@flotilla/base/parse-yaml';
 export async function jsonOfYaml(text: string, maxLength: number): Promise<string> {
   if (text.trim() === '' || isJsonObject(text)) return text;
   const { parseYaml } = await import('@flotilla/base/parse-yaml');
-  return JSON.stringify(parseYaml(text, { fail, maxLength, maxDepth: jsonMaxDepth }).value);
+  return stringifyExactJson(parseYaml(text, { fail, maxLength, maxDepth: jsonMaxDepth }).value);
 }
 
 /** The start of a text does not decide this, because YAML's flow style also allows trailing commas and comments. */

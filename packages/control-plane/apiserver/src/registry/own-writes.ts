@@ -1,4 +1,5 @@
 /** Builds the write requests that the API server sends to its own registry. */
+import { stringifyExactJson } from '@flotilla/base';
 import type { Target } from '@flotilla/api';
 import type { Write } from './request.ts';
 
@@ -9,7 +10,7 @@ export function buildCreateWrite(target: Pick<Target, 'kind' | 'namespace'>, obj
     ...own,
     operation: 'create',
     target: { ...target, name: '' },
-    body: JSON.stringify(object),
+    body: stringifyExactJson(object),
     contentType: '',
   };
 }
@@ -21,7 +22,7 @@ export function buildMergePatchWrite(target: Target, patch: unknown, subresource
     operation: 'patch',
     target,
     subresource,
-    body: JSON.stringify(patch),
+    body: stringifyExactJson(patch),
     contentType: 'application/merge-patch+json',
   };
 }

@@ -7,7 +7,7 @@ import {
   decode,
   deleteOptionsModel,
 } from '@flotilla/api';
-import { errorMessageOf } from '@flotilla/base';
+import { errorMessageOf, parseExactJson } from '@flotilla/base';
 import { type Requester, authenticatedUser } from '../request/user.ts';
 import type { Fence } from '../elections/fence.ts';
 
@@ -74,7 +74,7 @@ export type Write = Pick<
 export function parseDeleteOptions(body: string): DeleteOptions {
   if (body.trim() === '') return {};
   try {
-    return decode(deleteOptionsModel, JSON.parse(body)).object;
+    return decode(deleteOptionsModel, parseExactJson(body)).object;
   } catch (error) {
     throw badRequest(`the body of a delete must be DeleteOptions: ${errorMessageOf(error)}`, error);
   }

@@ -28,7 +28,7 @@ import {
   timestamp,
   tooManyRequests,
 } from '@flotilla/api';
-import type { Clock } from '@flotilla/base';
+import { type Clock, stringifyExactJson } from '@flotilla/base';
 import { parseVersion } from '../cache/version.ts';
 import { everything } from '../registry/read-options.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -66,7 +66,7 @@ export function evictionHandler(registry: Registry, clock: Clock): SubresourceHa
         operation: 'patch',
         target,
         subresource: 'status',
-        body: JSON.stringify({ metadata, status: { conditions } }),
+        body: stringifyExactJson({ metadata, status: { conditions } }),
         contentType: 'application/strategic-merge-patch+json',
         fieldManager: 'kube-apiserver',
         force: false,
@@ -136,7 +136,7 @@ function budgetGuard(registry: Registry, clock: Clock) {
         operation: 'update',
         target: { kind: podDisruptionBudgets, namespace: target.namespace, name },
         subresource: 'status',
-        body: JSON.stringify(withDisruption(budget, target.name, timestamp(clock.wallMs()))),
+        body: stringifyExactJson(withDisruption(budget, target.name, timestamp(clock.wallMs()))),
         contentType: '',
         fieldManager: 'kube-apiserver',
         force: false,

@@ -2,6 +2,7 @@
  * Implements CEL list concatenation. A list with `x-kubernetes-list-type` `set` or `map` is merged, so that its items
  * stay unique.
  */
+import { toJsonNumber } from '@flotilla/base';
 import type { Meter } from '../cost/meter.ts';
 import { listItemIdentity } from './equality.ts';
 import { jsonList } from '../values/json.ts';
@@ -49,10 +50,8 @@ function merged({ items, read, identity }: JsonList, others: readonly unknown[])
  */
 function jsonOf(list: List): readonly unknown[] | undefined {
   if (list.json) return list.json.items;
-  const items = Array.from(listElements(list), (value) =>
-    typeof value === 'bigint' && Number.isSafeInteger(Number(value)) ? Number(value) : value,
-  );
-  return items.every((item) => ['string', 'number', 'boolean'].includes(typeof item)) ? items : undefined;
+  const items = Array.from(listElements(list), (value) => (typeof value === 'bigint' ? toJsonNumber(value) : value));
+  return items.every((item) => ['string', 'number', 'bigint', 'boolean'].includes(typeof item)) ? items : undefined;
 }
 
 export function concatenateLists(a: List, b: List, meter: Meter): List {

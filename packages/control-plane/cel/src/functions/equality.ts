@@ -1,6 +1,6 @@
 /** Implements equality and ordering of CEL values. */
 import { isDeepStrictEqual } from 'node:util';
-import { isRecord } from '@flotilla/base';
+import { isRecord, stringifyExactJson } from '@flotilla/base';
 import type { Meter } from '../cost/meter.ts';
 import { compareNumbers, asNumeric, type Sign, signOf } from '../values/number.ts';
 import {
@@ -21,8 +21,8 @@ import {
  * type `map`.
  */
 export function listItemIdentity(item: unknown, identity: JsonList['identity']): string {
-  if (typeof identity === 'string') return JSON.stringify(item);
-  return JSON.stringify(identity.map((name) => (isRecord(item) ? item[name] : null) ?? null));
+  if (typeof identity === 'string') return stringifyExactJson(item);
+  return stringifyExactJson(identity.map((name) => (isRecord(item) ? item[name] : null) ?? null));
 }
 
 const itemsOf = (list: List): readonly unknown[] => list.json?.items ?? [];

@@ -1,5 +1,5 @@
 /** Converts JSON values to CEL values of the types that their OpenAPI schema declares. */
-import { isRecord } from '@flotilla/base';
+import { isRecord, isJsonNumber } from '@flotilla/base';
 import { jsonList, jsonMap, jsonObject, type Read } from '../values/json.ts';
 import { parseDuration, parseTimestamp } from '../values/time.ts';
 import { type Duration, createFailure, type Failure, type JsonList, type Value } from '../values/value.ts';
@@ -66,11 +66,11 @@ function readerOfObject(schema: SchemaKeywords): Read {
 }
 
 function readerOfNumber(json: unknown): Value {
-  return typeof json === 'number' ? json : unlike('float');
+  return isJsonNumber(json) ? Number(json) : unlike('float');
 }
 
 function readerOfInteger(json: unknown): Value {
-  return typeof json === 'number' && Number.isInteger(json) ? BigInt(json) : unlike('int');
+  return isJsonNumber(json) && Number.isInteger(Number(json)) ? BigInt(json) : unlike('int');
 }
 
 function readerOfType(schema: SchemaKeywords): Read {

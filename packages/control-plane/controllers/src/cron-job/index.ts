@@ -118,7 +118,7 @@ async function startDue(
 ): Promise<Started> {
   const { recorder } = context;
   const { startingDeadlineSeconds, concurrencyPolicy } = cronJob.spec;
-  const deadlineMs = startingDeadlineSeconds === undefined ? Infinity : startingDeadlineSeconds * 1000;
+  const deadlineMs = Number(startingDeadlineSeconds ?? Infinity) * 1000;
   const lastMs = Date.parse(status.lastScheduleTime ?? cronJob.metadata.creationTimestamp ?? '');
   const { dueMs, nextMs, missed } = dueSince(schedule, { sinceMs: Math.max(lastMs, nowMs - deadlineMs), nowMs });
   if (missed > manyMissed) {

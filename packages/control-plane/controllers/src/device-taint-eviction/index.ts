@@ -120,7 +120,7 @@ function taintsOf(caches: Caches, allocated: Allocated): readonly resourceV1.Dev
 function toleratedMs(taint: resourceV1.DeviceTaint, { tolerations = [] }: Allocated): number {
   const seconds = tolerations
     .filter((toleration) => tolerates([toleration], taint))
-    .map(({ effect, tolerationSeconds = Infinity }) => (effect === 'NoExecute' ? tolerationSeconds : Infinity));
+    .map(({ effect, tolerationSeconds = Infinity }) => (effect === 'NoExecute' ? Number(tolerationSeconds) : Infinity));
   if (seconds.includes(Infinity)) return Infinity;
   return seconds.length === 0 ? 0 : Math.max(0, Math.min(...seconds)) * 1000;
 }

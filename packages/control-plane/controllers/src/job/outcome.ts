@@ -72,7 +72,7 @@ function failure(job: Job, pods: readonly Pod[], count: Count, nowMs: number): O
 export function deadlineInMs({ spec, status }: Job, nowMs: number): number | undefined {
   if (spec.activeDeadlineSeconds === undefined || status?.startTime === undefined || spec.suspend === true)
     return undefined;
-  return Date.parse(status.startTime) + spec.activeDeadlineSeconds * 1000 - nowMs;
+  return Date.parse(status.startTime) + Number(spec.activeDeadlineSeconds) * 1000 - nowMs;
 }
 
 /** Returns true if the container restarts of a Job with `restartPolicy: OnFailure` have reached its `backoffLimit`. */

@@ -3,6 +3,7 @@
  * `kubectl rollout undo` read them, and each pod has a label with the revision that it was created from. A revision's
  * name is derived from the template, so a retried create cannot produce a duplicate.
  */
+import { parseExactJson, stringifyExactJson, toJsonNumber } from '@flotilla/base';
 import {
   type ControllerRevision,
   type KubeObject,
@@ -59,7 +60,8 @@ export async function revisionHistory<T extends Versioned>(
   const latest = all.at(-1);
   const equal = all.filter((revision) => hasData(revision, data)).at(-1);
   if (equal && equal === latest) return { newest: equal, all, collisionCount };
-  const revision = (latest?.revision ?? 0) + 1;
+  // A revision beyond 2^53 is a bigint, which the type of the field does not say.
+  const revision = toJsonNumber(BigInt(latest?.revision ?? 0) + 1n) as number;
   if (equal) {
     // The pod template matches an older revision, so this is a rollback. Renumber that revision to make it the newest.
     const newest = await resource.update({ ...equal, revision }, { signal });
@@ -103,7 +105,7 @@ export async function revisionHistory<T extends Versioned>(
 }
 
 function byRevision(a: ControllerRevision, b: ControllerRevision): number {
-  return a.revision - b.revision || (a.metadata.name < b.metadata.name ? -1 : 1);
+  return Number(BigInt(a.revision) - BigInt(b.revision)) || (a.metadata.name < b.metadata.name ? -1 : 1);
 }
 
 /**
@@ -112,7 +114,7 @@ function byRevision(a: ControllerRevision, b: ControllerRevision): number {
  * byte.
  */
 export function toRevisionData(template: PodTemplateSpec): unknown {
-  return JSON.parse(stableJson({ spec: { template: { ...template, $patch: 'replace' } } }));
+  return parseExactJson(stableJson({ spec: { template: { ...template, $patch: 'replace' } } }));
 }
 
 /**
@@ -121,9 +123,9 @@ export function toRevisionData(template: PodTemplateSpec): unknown {
  */
 export function hasData(revision: Pick<ControllerRevision, 'data'>, data: unknown): boolean {
   if (deepEqual(revision.data, data)) return true;
-  const text = JSON.stringify(revision.data ?? null);
+  const text = stringifyExactJson(revision.data ?? null);
   const current = text.replaceAll(/"creationTimestamp":null,|,?"creationTimestamp":null/gu, '');
-  return current !== text && deepEqual(JSON.parse(current), data);
+  return current !== text && deepEqual(parseExactJson(current), data);
 }
 
 /** Returns the pod template that is stored in a ControllerRevision. */

@@ -171,6 +171,6 @@ function evictingTaints({ spec }: Node): readonly Taint[] {
  */
 function toleratedMs(taint: Taint, { spec }: Pod, defaultSeconds: number): number {
   const toleration = (spec.tolerations ?? []).find((one) => tolerates([one], taint));
-  if (toleration) return Math.max(0, toleration.tolerationSeconds ?? Infinity) * 1000;
+  if (toleration) return Math.max(0, Number(toleration.tolerationSeconds ?? Infinity)) * 1000;
   return taint.key === notReadyTaint || taint.key === unreachableTaint ? defaultSeconds * 1000 : 0;
 }

@@ -1,4 +1,5 @@
 /** Filters, sorts and formats the rows of the dashboard's tables. */
+import { stringifyExactJson } from '@flotilla/base/exact-json';
 import type { Cell, KubeObject } from '@flotilla/api';
 import { labelTexts } from './endpoints.ts';
 import { assessHealth } from './health.ts';
@@ -63,7 +64,7 @@ export function filterRows<T>(rows: readonly T[], filter: string, toText: (row: 
  */
 export function cellText(cell: Cell | undefined): string {
   if (cell === null || cell === undefined || cell === '<none>' || cell === '<unset>') return '';
-  return typeof cell === 'object' ? JSON.stringify(cell) : String(cell);
+  return typeof cell === 'object' ? stringifyExactJson(cell) : String(cell);
 }
 
 const units = [

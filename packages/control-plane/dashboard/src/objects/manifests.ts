@@ -2,6 +2,7 @@
  * Parses the text on the Create page into individual manifests. The text can be YAML documents or JSON, and a List is
  * split into its items.
  */
+import { stringifyExactJson } from '@flotilla/base/exact-json';
 import { parseYamlStream } from '@flotilla/base/parse-yaml';
 
 export interface Manifest {
@@ -54,7 +55,7 @@ function toManifest(node: unknown): Manifest | string {
     name: textAt(node, 'metadata', 'name') ?? textAt(node, 'metadata', 'generateName') ?? '',
     generatesName: textAt(node, 'metadata', 'name') === undefined,
     namespace: textAt(node, 'metadata', 'namespace'),
-    yaml: JSON.stringify(node),
+    yaml: stringifyExactJson(node),
     defines: kind === 'CustomResourceDefinition' ? defines : undefined,
   };
 }

@@ -19,7 +19,7 @@ export const rollingKinds = ['Deployment', 'StatefulSet', 'DaemonSet'] as const;
 export const changeCause = 'kubernetes.io/change-cause';
 
 export interface Revision {
-  readonly number: number;
+  readonly number: bigint;
   readonly template: PodTemplateSpec;
   readonly source: ReplicaSet | ControllerRevision;
 }
@@ -30,17 +30,18 @@ export function listRevisions(
   sources: readonly Revision['source'][],
 ): readonly Revision[] {
   const own = sources.filter((source) => controllerUidOf(source) === metadata.uid);
-  return own.map(revisionOf).sort((one, other) => other.number - one.number);
+  return own.map(revisionOf).sort((one, other) => Number(other.number - one.number));
 }
 
 function revisionOf(source: Revision['source']): Revision {
   if (!('spec' in source)) {
     const { metadata, spec } = (source.data as { spec: { template: PodTemplateSpec } }).spec.template;
-    return { source, number: source.revision ?? 0, template: { metadata, spec } };
+    return { source, number: BigInt(source.revision ?? 0), template: { metadata, spec } };
   }
   const { metadata, spec } = source.spec.template ?? {};
   const { 'pod-template-hash': _, ...labels } = metadata?.labels ?? {};
-  const number = Number(source.metadata.annotations?.['deployment.kubernetes.io/revision'] ?? 0);
+  const text = source.metadata.annotations?.['deployment.kubernetes.io/revision'] ?? '';
+  const number = /^\d+$/.test(text) ? BigInt(text) : 0n;
   return { source, number, template: { metadata: { ...metadata, labels }, spec } };
 }
 

@@ -2,6 +2,7 @@
  * Sends requests to the API server that served the dashboard. The dashboard's code has no credentials; a proxy or the
  * browser adds them.
  */
+import { parseExactJson } from '@flotilla/base/exact-json';
 
 /** The error for a request that the API server rejected. Its message comes from the server. */
 export class Rejection extends Error {
@@ -41,7 +42,7 @@ export async function fetchFromServer(path: string, options: RequestInit = {}): 
 }
 
 export async function getJson<T>(path: string, signal: AbortSignal, accept = 'application/json'): Promise<T> {
-  return (await (await fetchFromServer(path, { signal, headers: { accept } })).json()) as T;
+  return parseExactJson(await (await fetchFromServer(path, { signal, headers: { accept } })).text()) as T;
 }
 
 export function openSocket(path: string, protocols: string[] = []): WebSocket {

@@ -2,6 +2,7 @@
  * Hooks that return live lists of objects. Watches use WebSockets, because browsers allow only six concurrent HTTP
  * requests to a server.
  */
+import { parseExactJson } from '@flotilla/base/exact-json';
 import type { KubeList, KubeObject, Table } from '@flotilla/api';
 import { type ObjectOf, type Reference, objectKeyOf } from '../objects/kinds.ts';
 import { objectPath, findServedResource } from './discovery.ts';
@@ -74,7 +75,7 @@ const watcher: Reader<readonly KubeObject[]> = {
 
     const socket = openSocket(`${path}&watch=true&resourceVersion=${list.metadata?.resourceVersion ?? ''}`);
     socket.addEventListener('message', ({ data }: MessageEvent<string>) => {
-      const { type, object } = JSON.parse(data) as { type: string; object: KubeObject };
+      const { type, object } = parseExactJson(data) as { type: string; object: KubeObject };
       if (type === 'ERROR') return socket.close();
       if (type === 'DELETED') objects.delete(objectKeyOf(object));
       else objects.set(objectKeyOf(object), object);

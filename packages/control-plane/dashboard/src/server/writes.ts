@@ -2,6 +2,7 @@
  * The write operations of the dashboard. Each sends the same requests as the corresponding kubectl command, and throws
  * the same errors as `fetchFromServer`.
  */
+import { parseExactJson, stringifyExactJson } from '@flotilla/base/exact-json';
 import type { CronJob, KubeList, KubeObject, Node, Pod } from '@flotilla/api';
 import { isEvictedByDrain } from '../objects/consequences.ts';
 import { objectKeyOf } from '../objects/kinds.ts';
@@ -15,7 +16,7 @@ const drainPauseMs = 1_000;
 async function send(method: 'POST' | 'DELETE' | 'PATCH', path: string, body: object): Promise<void> {
   const patchType = Array.isArray(body) ? 'json-patch+json' : 'merge-patch+json';
   const headers = { 'content-type': `application/${method === 'PATCH' ? patchType : 'json'}` };
-  await fetchFromServer(`${path}?${manager}`, { method, headers, body: JSON.stringify(body) });
+  await fetchFromServer(`${path}?${manager}`, { method, headers, body: stringifyExactJson(body) });
 }
 
 export const patchSpec = (object: KubeObject, spec: object): Promise<void> => send('PATCH', pathTo(object), { spec });
@@ -89,7 +90,7 @@ export async function sendYaml(
     body: yaml,
   });
   return {
-    result: (await response.json()) as KubeObject,
+    result: parseExactJson(await response.text()) as KubeObject,
     warnings: response.headers.get('warning')?.replaceAll('299 - ', ''),
   };
 }

@@ -2,6 +2,7 @@
 import { formatYaml } from '@flotilla/base/format-yaml';
 import t from 'tap';
 import { parse } from 'yaml';
+import { parseManifests } from '../../dist/objects/manifests.js';
 import { mergeChanges, readVersion, withVersion } from '../../dist/objects/merge.js';
 
 void t.test('withVersion sets the resourceVersion in every style, and changes nothing else', async (t) => {
@@ -38,4 +39,15 @@ void t.test("mergeChanges adds the others' changes, and names the fields that bo
     empty: null,
   });
   t.equal(mergeChanges('a: [', { base, current }), undefined);
+});
+
+void t.test('mergeChanges takes over a change of a large integer by 1', async (t) => {
+  const [base, current] = [{ id: 9007199254740992n }, { id: 9007199254740993n }];
+  const merged = mergeChanges(formatYaml({ ...base, own: 1 }), { base, current });
+  t.strictSame(merged, { text: 'id: 9007199254740993\nown: 1\n', conflicts: [] });
+});
+
+void t.test('a manifest on the Create page keeps its large integers', async (t) => {
+  const parsed = parseManifests('{ apiVersion: a/v1, kind: A, id: 9007199254740993 }');
+  t.match(parsed, { manifests: [{ yaml: '"id":9007199254740993' }] });
 });

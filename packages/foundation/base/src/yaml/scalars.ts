@@ -1,4 +1,5 @@
 /** Gives plain YAML scalars their types. Each format does that as the program that defined it does. */
+import { toJsonNumber } from '../exact-json.ts';
 
 /** Returns the value of a scalar that has neither quotes nor a tag. A string is returned unchanged. */
 export type ScalarRules = (text: string) => unknown;
@@ -26,11 +27,11 @@ export const coreScalars: ScalarRules = (text) =>
 /** The rules of Go's `yaml.v3`, which Compose uses: `yes` is a string, and `0777` is octal. Integers are bigints. */
 export const goScalars: ScalarRules = (text) => parseGoNumber(text) ?? matchBoolean(text) ?? textScalars(text);
 
-/** The rules of Kubernetes, Helm and etcd: `yes` is a boolean, and `0777` is octal. Dates stay strings. */
+/** The rules of Kubernetes, Helm and etcd: `yes` is a boolean, and `0777` is octal. Dates stay strings, and large integers are bigints. */
 export const kubernetesScalars: ScalarRules = (text) => {
   if (nonFinitePattern.test(text)) return Number(text.replace(/\.inf/i, 'Infinity'));
   const value = matchBoolean(text, oldBooleanPattern) ?? goScalars(text);
-  return typeof value === 'bigint' ? Number(value) : value;
+  return typeof value === 'bigint' ? toJsonNumber(value) : value;
 };
 
 function parseGoNumber(text: string): bigint | number | undefined {

@@ -8,7 +8,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseYaml } from '@flotilla/base/parse-yaml';
 import { decodeObject, pods, timestamp, type Pod, mirrorPodAnnotation, withAppArmorFields } from '@flotilla/api';
-import { errorMessageOf, sleep, type Clock, type Logger } from '@flotilla/base';
+import { errorMessageOf, sleep, type Clock, type Logger, stringifyExactJson } from '@flotilla/base';
 import { readTextFile } from '@flotilla/base/text-file';
 import { watchDirectory } from '@flotilla/cri';
 import { sourceAnnotation } from '../pod/pod-source.ts';
@@ -68,7 +68,9 @@ export async function followStaticPods(options: StaticPodsOptions, signal: Abort
  * @throws ApiError or Error if the manifest is invalid
  */
 export function readStaticPod(text: string, { nodeName, clock }: Pick<StaticPodsOptions, 'nodeName' | 'clock'>): Pod {
-  const { object } = decodeObject(pods, parseYaml(text, { allowsRepeatedKeys: true }).value);
+  const { value } = parseYaml(text, { allowsRepeatedKeys: true });
+  // The kubelet computes with numbers, and the decoder rejects a large integer that is not a bigint.
+  const { object } = decodeObject(pods, JSON.parse(stringifyExactJson(value)));
   const hash = createHash('sha256').update(nodeName).update(text).digest('hex').slice(0, 32);
   const { metadata, spec } = pods.resource.defaults(pods.resource.strategy.dropDisabledFields?.(object) ?? object);
   const pod: Pod = {

@@ -2,6 +2,7 @@
  * Moves the objects of a backup into another namespace. The original may be in production meanwhile, so the copy must
  * neither take its traffic nor write to its data.
  */
+import { parseExactJson, stringifyExactJson } from '@flotilla/base';
 import { type AnyObject, groupKindOf, isKind, withoutClusterIps, withoutNodePorts } from './manifests.ts';
 import type { ObjectStep } from './object-plan.ts';
 
@@ -22,7 +23,7 @@ export function moveObject(saved: AnyObject, { from, to }: Renaming): AnyObject 
   const kind = groupKindOf(saved);
   const field = namespaceFields[kind];
   const replace = (key: string, value: unknown): unknown => (key === field && value === from ? to : value);
-  const object = JSON.parse(JSON.stringify(saved), replace) as AnyObject;
+  const object = parseExactJson(stringifyExactJson(saved, replace)) as AnyObject;
   return { ...object, metadata: { ...object.metadata, ...(kind === 'Namespace' ? { name: to } : { namespace: to }) } };
 }
 
@@ -33,7 +34,7 @@ function findHazard(object: AnyObject): string | undefined {
   if (kind.endsWith('.compose.flotilla.dev')) return "it would publish the original's ports, and mount its files";
   if (kind === 'Secret' && 'type' in object && object.type === 'helm.sh/release.v1')
     return "Helm would act on the original's objects";
-  const spec = JSON.stringify(object.spec ?? {});
+  const spec = stringifyExactJson(object.spec ?? {});
   if (/"(hostPath|nfs|csi)":\{/.test(spec)) return "it would mount the original's files";
   return /"(hostPort":[1-9]|hostNetwork":true)/.test(spec) ? "it would take the original's host ports" : undefined;
 }

@@ -10,7 +10,7 @@ import {
   unlessNotFound,
   withoutManagedFields,
 } from '@flotilla/api-client';
-import { isRecord } from '@flotilla/base';
+import { isRecord, parseExactJson } from '@flotilla/base';
 import { type Feed, shortDigest, feedId, toFeed, feedText, formatGroupKind } from '../kinds/feed.ts';
 import {
   type Description,
@@ -168,7 +168,7 @@ export function descriptionDriver(context: DeployerContext): Driver<Description>
 }
 
 function objectIn({ spec: { feed, raw, replicas } }: Description, origin: string): Workload {
-  const object = JSON.parse(Buffer.from(raw[0], 'base64').toString()) as Workload;
+  const object = parseExactJson(Buffer.from(raw[0], 'base64').toString()) as Workload;
   if (feedId(toFeed(object)) !== feedId(feed)) throw new Error(`spec.raw is not ${feedText(feed)}`);
   if (isHelmRecord(object)) throw new Error(`${feedText(feed)} is a Helm release record: deploy a HelmChart instead`);
   const metadata = { ...object.metadata, labels: { ...object.metadata.labels, [managedLabel]: origin } };

@@ -6,7 +6,7 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { type KubeObject, type Readiness, applyMergePatch, customResourceDefinitions, secrets } from '@flotilla/api';
 import { type ApiClient, type ObjectName, createWorkQueue, unlessNotFound } from '@flotilla/api-client';
-import { isRecord, timeoutSignal } from '@flotilla/base';
+import { isRecord, timeoutSignal, parseExactJson, stringifyExactJson } from '@flotilla/base';
 import { shortDigest, toFeed, feedText } from '../kinds/feed.ts';
 import { type HelmRelease, type HelmReleaseStatus, helmReleases, textMaxLength } from '../kinds/objects.ts';
 import { parseYaml } from '../kinds/yaml.ts';
@@ -195,11 +195,11 @@ export async function markKeptObjects(
     if (encoded === undefined) continue;
     // Helm stores gzipped JSON in base64, and the Secret adds a second layer of base64.
     const json = gunzipSync(Buffer.from(atob(encoded), 'base64'), { maxOutputLength: recordMaxBytes });
-    const stored = JSON.parse(json.toString()) as HelmOutput;
+    const stored = parseExactJson(json.toString()) as HelmOutput;
     const objects = objectsIn(stored.manifest ?? '');
     if (!objects.some(isKept)) continue;
-    const manifest = objects.map((object) => `---\n${JSON.stringify(withKeepPolicy(object))}\n`).join('');
-    const release = btoa(gzipSync(JSON.stringify({ ...stored, manifest })).toString('base64'));
+    const manifest = objects.map((object) => `---\n${stringifyExactJson(withKeepPolicy(object))}\n`).join('');
+    const release = btoa(gzipSync(stringifyExactJson({ ...stored, manifest })).toString('base64'));
     await child.resource(secrets).update({ ...record, data: { ...record.data, release } }, { signal });
   }
 }

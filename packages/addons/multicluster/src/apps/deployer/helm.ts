@@ -4,7 +4,14 @@
  */
 import { mkdtemp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { OperatingError, errorMessageOf, redact, findTemporaryDirectory, removeOwnTree } from '@flotilla/base';
+import {
+  OperatingError,
+  errorMessageOf,
+  redact,
+  findTemporaryDirectory,
+  removeOwnTree,
+  stringifyExactJson,
+} from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { ChartSpec } from '../kinds/objects.ts';
 
@@ -47,7 +54,7 @@ export async function withHelm<T>(
     HELM_CACHE_HOME: join(cwd, '.cache'),
     HELM_CONFIG_HOME: join(cwd, '.config'),
   };
-  const save = (path: string, value: object) => writeFile(path, JSON.stringify(value), { mode: 0o600 });
+  const save = (path: string, value: object) => writeFile(path, stringifyExactJson(value), { mode: 0o600 });
   /**
    * The strings to redact from error messages. Helm relays a repository's errors, which may contain the credentials.
    */

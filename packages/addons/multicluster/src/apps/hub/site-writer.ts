@@ -3,6 +3,7 @@
  * match what is planned for the child. Releases are patched without a resourceVersion, so that the agent's status
  * updates do not cause conflicts.
  */
+import { stringifyExactJson } from '@flotilla/base';
 import { type KubeObject, applyPatchType, deepEqual, secrets } from '@flotilla/api';
 import { type ApiClient, type EventRecorder, unlessNotFound } from '@flotilla/api-client';
 import { type Feed, derivedName, feedId, toFeed, isChart } from '../kinds/feed.ts';
@@ -169,7 +170,7 @@ function renderRelease(
   const spec = {
     ...(object as HelmChart).spec,
     releaseName: feed.name,
-    overrides: Buffer.from(JSON.stringify(values)).toString('base64'),
+    overrides: Buffer.from(stringifyExactJson(values)).toString('base64'),
     chartPullSecret: pullSecret && { namespace, name },
   };
   const metadata = {

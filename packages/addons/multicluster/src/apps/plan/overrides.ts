@@ -11,7 +11,7 @@ import {
   parseJson,
   compileLabelSelector,
 } from '@flotilla/api';
-import { type JsonObject, isRecord, errorMessageOf } from '@flotilla/base';
+import { type JsonObject, isRecord, errorMessageOf, stringifyExactJson } from '@flotilla/base';
 import { formatYaml } from '@flotilla/base/format-yaml';
 import { toFeed, isChart } from '../kinds/feed.ts';
 import { type HelmChart, type Override, type OverrideSet, byAge } from '../kinds/objects.ts';
@@ -116,6 +116,6 @@ function changeField(
   const documents = fieldFormat === 'JSON' ? [parseJson(text)] : parseYaml(text);
   if (documents.length > 1) throw new Error(`${path} has more than one YAML document`);
   const changed = change(documents[0]);
-  const value = fieldFormat === 'JSON' ? JSON.stringify(changed) : formatYaml(changed);
+  const value = fieldFormat === 'JSON' ? stringifyExactJson(changed) : formatYaml(changed);
   return applyJsonPatch(object, [{ op: 'replace', path, value }]);
 }

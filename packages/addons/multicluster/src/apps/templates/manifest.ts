@@ -2,6 +2,7 @@
  * This file converts between templates and Manifests. A template is an object to deploy to child clusters. It is stored
  * wrapped in a Manifest, so that the parent cluster does not run it.
  */
+import { stringifyExactJson } from '@flotilla/base';
 import { type KubeObject, parseApiVersion, requestEntityTooLarge } from '@flotilla/api';
 import type { ObjectName } from '@flotilla/api-client';
 import { appsGroup, derivedName } from '../kinds/feed.ts';
@@ -39,7 +40,7 @@ export function stripClusterFields(object: KubeObject): KubeObject {
  * @throws ApiError RequestEntityTooLarge if the JSON is larger than `templateMaxBytes`
  */
 export function checkedJson(object: KubeObject): Buffer {
-  const json = Buffer.from(JSON.stringify(object));
+  const json = Buffer.from(stringifyExactJson(object));
   if (json.length > templateMaxBytes)
     throw requestEntityTooLarge(`a template may have ${templateMaxBytes} bytes, and this one has ${json.length}`);
   return json;
@@ -52,7 +53,7 @@ const sizes = new WeakMap<KubeObject, number>();
  * allowance for the object that wraps it.
  */
 export function storedBytes(template: KubeObject): number {
-  const bytes = sizes.get(template) ?? Buffer.byteLength(JSON.stringify(template)) + 2048;
+  const bytes = sizes.get(template) ?? Buffer.byteLength(stringifyExactJson(template)) + 2048;
   sizes.set(template, bytes);
   return bytes;
 }

@@ -26,7 +26,14 @@ import {
   unknownResource,
 } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { type Clock, type JsonObject, createTtlCache, isRecord, errorMessageOf } from '@flotilla/base';
+import {
+  type Clock,
+  type JsonObject,
+  createTtlCache,
+  isRecord,
+  errorMessageOf,
+  stringifyExactJson,
+} from '@flotilla/base';
 import { sendJson } from '../../clusters/json-http.ts';
 import { templateMaxBytes } from '../kinds/objects.ts';
 import { fleetRight, onlyAdministrators, privilegedKinds } from '../kinds/rights.ts';
@@ -132,7 +139,7 @@ async function readBody(request: IncomingMessage): Promise<Body> {
   if (size > bodyMaxBytes) throw requestEntityTooLarge(`limit is ${bodyMaxBytes}`);
   const bytes = Buffer.concat(chunks);
   try {
-    const json = isProtobuf(bytes) ? JSON.stringify(decodeProtobuf(bytes)) : bytes.toString();
+    const json = isProtobuf(bytes) ? stringifyExactJson(decodeProtobuf(bytes)) : bytes.toString();
     const value = json && parseJson(json);
     return { json, fields: isRecord(value) ? value : {} };
   } catch (error) {
@@ -193,7 +200,7 @@ async function listOrWatch(store: TemplateStore, { response, query, target }: Ca
     ...options,
     timeoutSeconds: Number(query.get('timeoutSeconds')) || undefined,
   })) {
-    if (!response.write(`${JSON.stringify(event)}\n`)) await once(response, 'drain', { signal });
+    if (!response.write(`${stringifyExactJson(event)}\n`)) await once(response, 'drain', { signal });
   }
   response.end();
 }

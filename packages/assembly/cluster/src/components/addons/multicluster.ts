@@ -49,13 +49,19 @@ export const multicluster: Component<MulticlusterOptions> = {
     try {
       parts.push(
         await startWithClient(
-          { kubeconfig, transport: 'grpc', fieldManager: 'clusternet-controller', campaigns: true },
+          {
+            kubeconfig,
+            transport: 'grpc',
+            fieldManager: 'clusternet-controller',
+            campaigns: true,
+            largeIntegers: 'bigint',
+          },
           (client) => Promise.resolve(addon.startParentController({ ...common, client, replication })),
         ),
       );
       parts.push(
         await startWithClient(
-          { kubeconfig: hub.kubeconfig, transport: 'grpc', fieldManager: 'clusternet-hub' },
+          { kubeconfig: hub.kubeconfig, transport: 'grpc', fieldManager: 'clusternet-hub', largeIntegers: 'bigint' },
           (client) =>
             Promise.resolve(addon.startHub({ ...common, client, access, listener, tls, userName: hub.userName })),
         ),

@@ -13,8 +13,8 @@ import { type Decoding, decodedMetadata, withDecodedMetadata } from '../value/em
 import { type ReportDropped, prunedObject } from '../value/pruned.ts';
 
 /**
- * Returns the path of the first integer that JavaScript cannot represent exactly, or undefined if there is none. This
- * includes numbers such as `1e400`, which is parsed as Infinity and would be serialized as null.
+ * Returns the path of the first number that may have been rounded, or undefined if there is none. That is an integer
+ * which only fits in a uint64, or a float such as `1e18`. It is also `1e400`, which would be serialized as null.
  */
 function findRounded(value: unknown): string | undefined {
   if (typeof value === 'number') {
@@ -73,7 +73,8 @@ export function customCodec(schema: JsonSchema = keepsAll): CustomCodec {
         throw undecodableError(`json: cannot unmarshal ${given} into Go value of type map[string]interface {}`);
       }
       const rounded = findRounded(value);
-      if (rounded !== undefined) throw undecodableError(`json: ${rounded.slice(1)} is an integer beyond 2^53`);
+      if (rounded !== undefined)
+        throw undecodableError(`json: ${rounded.slice(1)} is beyond 2^53, and is not written as an int64`);
       const dropped: string[] = [];
       const object = applySchemaDefaults(known(value, schema, { report: reportTo(dropped) }), schema) as KubeObject;
       return { object, strictProblems: dropped.map((path) => `unknown field ${JSON.stringify(shownPath(path))}`) };

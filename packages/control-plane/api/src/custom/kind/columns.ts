@@ -1,4 +1,5 @@
 /** Builds the table columns of a custom resource from the `additionalPrinterColumns` of its CRD version. */
+import { isJsonNumber, stringifyExactJson } from '@flotilla/base';
 import { nameColumn } from '../../columns.ts';
 import { age } from '../../units/duration.ts';
 import type { Cell, CellContext, Column } from '../../kind.ts';
@@ -15,7 +16,7 @@ const ageDefinition: CustomResourceColumnDefinition = {
 
 function text(value: unknown): string {
   if (typeof value === 'number') return Number.isInteger(value) ? String(value) : floatText(value);
-  return typeof value === 'string' ? value : JSON.stringify(value);
+  return typeof value === 'string' ? value : stringifyExactJson(value);
 }
 
 /** Converts a field's value to a table cell. The cell is empty if the value does not match the column's type. */
@@ -25,9 +26,9 @@ function cellOf(value: unknown, type: string, { nowMs }: CellContext): Cell {
     case 'string':
       return text(value);
     case 'integer':
-      return typeof value === 'number' ? Math.trunc(value) : null;
+      return typeof value === 'number' ? Math.trunc(value) : typeof value === 'bigint' ? value : null;
     case 'number':
-      return typeof value === 'number' ? value : null;
+      return isJsonNumber(value) ? Number(value) : null;
     case 'boolean':
       return typeof value === 'boolean' ? value : null;
     default:

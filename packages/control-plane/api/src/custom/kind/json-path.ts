@@ -4,7 +4,7 @@
  *
  *     .spec.replicas     .status.conditions[?(@.type=="Ready")].status     .metadata.labels.app\.kubernetes\.io/name
  */
-import { isRecord } from '@flotilla/base';
+import { isRecord, isJsonNumber, toJsonNumber } from '@flotilla/base';
 
 class Mismatch extends Error {}
 
@@ -73,7 +73,9 @@ function rangeStep(text: string): Step {
     });
 }
 
-const comparisons: Readonly<Record<string, (a: string | number, b: string | number) => boolean>> = {
+type Comparable = string | number | bigint;
+
+const comparisons: Readonly<Record<string, (a: Comparable, b: Comparable) => boolean>> = {
   '==': (a, b) => a === b,
   '!=': (a, b) => a !== b,
   '<': (a, b) => a < b,
@@ -82,8 +84,8 @@ const comparisons: Readonly<Record<string, (a: string | number, b: string | numb
   '>=': (a, b) => a >= b,
 };
 
-function comparable(value: unknown): string | number {
-  if (typeof value === 'string' || typeof value === 'number') return value;
+function comparable(value: unknown): Comparable {
+  if (typeof value === 'string' || isJsonNumber(value)) return value;
   if (typeof value === 'boolean') return String(value);
   throw new Mismatch();
 }
@@ -101,7 +103,7 @@ function filterStep(text: string): Step | undefined {
     if (lefts.length === 0 || rights.length === 0) return false;
     if (lefts.length > 1 || rights.length > 1) throw new Mismatch();
     const [a, b] = [comparable(lefts[0]), comparable(rights[0])];
-    if (typeof a !== typeof b) throw new Mismatch();
+    if (isJsonNumber(a) !== isJsonNumber(b)) throw new Mismatch();
     return compare(a, b);
   };
   return (values) => values.flatMap((value) => listOf(value).filter(isKept));
@@ -119,6 +121,7 @@ function operandOf(given: string): ((item: unknown) => readonly unknown[]) | und
     const constant = inner.replace(/\\(.)/gsu, '$1');
     return () => [constant];
   }
+  if (/^[+-]?\d{1,19}$/u.test(text)) return () => [toJsonNumber(BigInt(text))];
   if (/^[+-]?\d+(?:\.\d+)?$/u.test(text)) return () => [Number(text)];
   if (text === 'true' || text === 'false') return () => [text];
   const steps = stepsOf(text.replace(/^[@$]/u, ''));

@@ -1,5 +1,5 @@
 /** Implements the `scale` subresource of custom resources. The CRD specifies which fields hold the replica counts. */
-import { type JsonObject, isRecord } from '@flotilla/base';
+import { type JsonObject, isRecord, isJsonNumber, stringifyExactJson } from '@flotilla/base';
 import { appliedReplicas, scaleSubresource } from '../../write/scale.ts';
 import { type FieldError, invalidField } from '../../field-error.ts';
 import type { CustomResourceSubresourceScale, KubeObject, Scale } from '../../object.ts';
@@ -31,8 +31,8 @@ const noReplicas = -(2 ** 31);
 function countErrors(object: KubeObject, path: string): readonly FieldError[] {
   const value = valueAt(object, path);
   if (value === undefined) return [];
-  if (typeof value !== 'number' || !Number.isInteger(value)) {
-    const detail = `${path} accessor error: ${JSON.stringify(value)} is of the type ${typeof value}, expected int64`;
+  if (!isJsonNumber(value) || !Number.isInteger(Number(value))) {
+    const detail = `${path} accessor error: ${stringifyExactJson(value)} is of the type ${typeof value}, expected int64`;
     return [invalidField(path, 0, detail)];
   }
   if (value < 0) return [invalidField(path, value, 'should be a non-negative integer')];
@@ -54,7 +54,7 @@ export function reportedCountErrors(
   const { statusReplicasPath, labelSelectorPath = '' } = scale;
   const selector = labelSelectorPath === '' ? undefined : valueAt(object, labelSelectorPath);
   const isText = selector === undefined || typeof selector === 'string';
-  const detail = `${labelSelectorPath} accessor error: ${JSON.stringify(selector)} is of the type ${typeof selector}, expected string`;
+  const detail = `${labelSelectorPath} accessor error: ${stringifyExactJson(selector)} is of the type ${typeof selector}, expected string`;
   return [...countErrors(object, statusReplicasPath), ...(isText ? [] : [invalidField(labelSelectorPath, '', detail)])];
 }
 

@@ -3,7 +3,7 @@
  * `validation`). If a value matches none of the alternatives in `anyOf` or `oneOf`, only the errors of one alternative
  * are reported. As in Kubernetes, that is the alternative in which the most checks passed.
  */
-import { isRecord } from '@flotilla/base';
+import { isRecord, isJsonNumber, stringifyExactJson } from '@flotilla/base';
 import { matchSteps, matchesPattern } from '@flotilla/cel';
 import {
   type FieldError,
@@ -123,7 +123,7 @@ function check(schema: JsonSchema, value: unknown, place: Place): Outcome {
     checkCombinations(schema, value, place),
     ...(isText ? [checkText(schema, value, place)] : []),
     ...(isText && applicableFormat(schema) !== undefined ? [checkFormat(schema, value, place)] : []),
-    ...(typeof value === 'number' ? [checkNumber(schema, value, place)] : []),
+    ...(isJsonNumber(value) ? [checkNumber(schema, value, place)] : []),
     ...(Array.isArray(value) ? [checkList(schema, value, place)] : []),
     checkEnum(schema, value, place),
     ...(isRecord(value) ? [checkObject(schema, value, place)] : []),
@@ -160,7 +160,7 @@ function checkEach<T>(parts: readonly T[], outcomeOf: (part: T, index: number) =
 function typeName(value: unknown): string {
   if (value === null) return 'null';
   if (Array.isArray(value)) return 'array';
-  if (typeof value === 'number') return Number.isInteger(value) ? 'integer' : 'number';
+  if (isJsonNumber(value)) return Number.isInteger(Number(value)) ? 'integer' : 'number';
   return typeof value;
 }
 
@@ -183,7 +183,7 @@ function checkType(schema: JsonSchema, value: unknown, { path }: Place): Outcome
 }
 
 const enumTexts = new WeakMap<readonly unknown[], ReadonlySet<string>>();
-const canonicalJson = (value: unknown): string => JSON.stringify(inOrder(value));
+const canonicalJson = (value: unknown): string => stringifyExactJson(inOrder(value));
 
 /**
  * Returns true if the value is one of the `enum` values. Kubernetes converts a number to the enum value's Go type
@@ -199,7 +199,7 @@ function isAllowed(value: unknown, values: readonly unknown[]): boolean {
 
 function checkEnum({ enum: values }: JsonSchema, value: unknown, { path }: Place): Outcome {
   if (!values || (value !== null && isAllowed(value, values))) return fine;
-  const texts = values.map((one) => (typeof one === 'string' ? one : JSON.stringify(one ?? null)));
+  const texts = values.map((one) => (typeof one === 'string' ? one : stringifyExactJson(one ?? null)));
   return failed(notSupported(path, value, texts));
 }
 
@@ -223,7 +223,7 @@ function checkFormat(schema: JsonSchema, text: string, { path }: Place): Outcome
   return failed(wrongType(path, text, `${path} in body must be of type ${format}: ${JSON.stringify(text)}`));
 }
 
-function checkNumber(schema: JsonSchema, value: number, { path }: Place): Outcome {
+function checkNumber(schema: JsonSchema, value: number | bigint, { path }: Place): Outcome {
   const { whole, own } = numberErrors(value, schema, path);
   return { errors: [...whole, ...own], checks: 1 };
 }

@@ -2,7 +2,7 @@
  * Applies a schema's defaults to a value. A default is used if a field is absent, or if it is null although the schema
  * is not nullable.
  */
-import { isRecord } from '@flotilla/base';
+import { isRecord, stringifyExactJson } from '@flotilla/base';
 import { requestEntityTooLarge } from '../../status.ts';
 import { type JsonSchema, entrySchema, everySchema, fieldSchema } from '../schema/json-schema.ts';
 import { withDecodedMetadata } from './embedded.ts';
@@ -76,7 +76,7 @@ function filled(value: unknown, schema: JsonSchema | undefined, budget: Budget):
  * a client sends.
  */
 function defaultOf(schema: JsonSchema, budget: Budget): unknown {
-  budget.left -= JSON.stringify(schema.default).length;
+  budget.left -= stringifyExactJson(schema.default).length;
   if (budget.left < 0) throw requestEntityTooLarge('the defaults of the schema would make the object too large');
   return withDecodedMetadata(schema.default, schema, { path: '', report: () => undefined });
 }

@@ -3,7 +3,7 @@
  * in an unchanged part are not reported, so that a schema that became stricter does not block every update of existing
  * objects.
  */
-import { isRecord } from '@flotilla/base';
+import { isRecord, stringifyExactJson } from '@flotilla/base';
 import { deepEqual, inOrder } from '../../object-rules.ts';
 import { type JsonSchema, entrySchema, fieldSchema } from '../schema/json-schema.ts';
 import { listItemKeyFields } from './list-rules.ts';
@@ -25,7 +25,8 @@ export function earlierField({ before, now, schema }: EarlierValue, key: string)
   return own && { before: before[key], now: now[key], schema: own };
 }
 
-const keyText = (item: unknown, schema: JsonSchema): string => JSON.stringify(inOrder(listItemKeyFields(item, schema)));
+const keyText = (item: unknown, schema: JsonSchema): string =>
+  stringifyExactJson(inOrder(listItemKeyFields(item, schema)));
 
 /**
  * Two caches for comparing an updated value with its old version: one indexes each old list's items by key, and the

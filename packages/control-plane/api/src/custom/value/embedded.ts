@@ -3,7 +3,7 @@
  * `apiVersion`, `kind` and `metadata` must follow the same rules as in any API object, even if the schema does not
  * declare these fields.
  */
-import { type JsonObject, isRecord, errorMessageOf } from '@flotilla/base';
+import { type JsonObject, isRecord, errorMessageOf, stringifyExactJson } from '@flotilla/base';
 import { type FieldError, collectErrors, invalidField, requiredField } from '../../field-error.ts';
 import type { ObjectMeta } from '../../object.ts';
 import { decode } from '../../schema/decode.ts';
@@ -125,7 +125,7 @@ export function withDecodedMetadata(value: unknown, schema: JsonSchema | undefin
   for (const key of ['apiVersion', 'kind']) {
     const given = whole[key];
     if (given !== undefined && typeof given !== 'string') {
-      throw undecodableError(`${childPath(path, key)}: Invalid value: ${JSON.stringify(given)}: must be a string`);
+      throw undecodableError(`${childPath(path, key)}: Invalid value: ${stringifyExactJson(given)}: must be a string`);
     }
   }
   if (!Object.hasOwn(whole, 'metadata')) return whole;

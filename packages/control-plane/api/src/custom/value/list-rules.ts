@@ -2,7 +2,7 @@
  * Checks the lists of a custom resource for duplicates. A list of type `set` must not contain the same item twice, and
  * a list of type `map` must not contain two items with the same keys.
  */
-import { isRecord } from '@flotilla/base';
+import { isRecord, stringifyExactJson } from '@flotilla/base';
 import { type FieldError, collectErrors, duplicateField, invalidField } from '../../field-error.ts';
 import { inOrder } from '../../object-rules.ts';
 import { childPath } from '../json.ts';
@@ -64,7 +64,7 @@ export function listItemKeyFields(item: unknown, schema: JsonSchema): Readonly<R
 function repetitions(values: readonly unknown[], path: string): readonly FieldError[] {
   const times = new Map<string, number>();
   return collectErrors(values, (value, index) => {
-    const text = JSON.stringify(inOrder(value));
+    const text = stringifyExactJson(inOrder(value));
     const before = times.get(text) ?? 0;
     times.set(text, before + 1);
     return before === 1 ? [duplicateField(`${path}[${index}]`, inOrder(value))] : [];

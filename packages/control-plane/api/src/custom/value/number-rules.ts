@@ -25,12 +25,16 @@ export interface NumberErrors {
   readonly whole: readonly FieldError[];
 }
 
-export function numberErrors(value: number, schema: JsonSchema, path: string): NumberErrors {
-  const { maximum, minimum, multipleOf, exclusiveMaximum = false, exclusiveMinimum = false } = schema;
+export function numberErrors(value: number | bigint, schema: JsonSchema, path: string): NumberErrors {
+  const { exclusiveMaximum = false, exclusiveMinimum = false } = schema;
+  // Bounds are floats, but a large one is parsed as a bigint.
+  const [maximum, minimum, multipleOf] = [schema.maximum, schema.minimum, schema.multipleOf].map((bound) =>
+    bound === undefined ? undefined : Number(bound),
+  );
   const { fits, text } = rangeOf(schema);
   const whole: FieldError[] = [];
   const own: FieldError[] = [];
-  const isInteger = Number.isInteger(value);
+  const isInteger = Number.isInteger(Number(value));
   const misfit = (what: string): FieldError => invalidField('', '', `${what} value must be of type ${text} in ${path}`);
 
   /**
@@ -43,10 +47,10 @@ export function numberErrors(value: number, schema: JsonSchema, path: string): N
     const bound = isExact ? Math.trunc(given) : given;
     const words = judge(bound);
     if (words === undefined) return;
-    const told = `${path} in body should be ${words} ${isExact ? String(bound) : floatText(bound)}`;
+    const told = `${path} in body should be ${words} ${isExact && Math.abs(bound) < 1e21 ? BigInt(bound) : floatText(bound)}`;
     own.push({
       ...invalidField(path, value, told),
-      message: `Invalid value: ${isExact ? value : floatText(value)}: ${told}`,
+      message: `Invalid value: ${isExact ? value : floatText(Number(value))}: ${told}`,
     });
   };
 
@@ -73,7 +77,9 @@ export function numberErrors(value: number, schema: JsonSchema, path: string): N
   return { own, whole };
 }
 
-function isMultiple(value: number, factor: number): boolean {
+function isMultiple(given: number | bigint, factor: number): boolean {
+  if (typeof given === 'bigint' && Number.isInteger(factor)) return given % BigInt(factor) === 0n;
+  const value = Number(given);
   const quotient = factor < 1 ? (1 / factor) * value : value / factor;
   return Math.abs(quotient - Math.round(quotient)) < 1e-9;
 }
@@ -82,15 +88,15 @@ function isMultiple(value: number, factor: number): boolean {
  * Returns a test for whether a number is in the range of the schema's type and format, and the text that names this
  * type and format in error messages.
  */
-function rangeOf(schema: JsonSchema): { fits(value: number): boolean; readonly text: string } {
+function rangeOf(schema: JsonSchema): { fits(value: number | bigint): boolean; readonly text: string } {
   const types = allowedTypes(schema);
   const type = types.length === 1 ? types[0] : undefined;
   const format = applicableFormat(schema);
   const text = `${type ?? ''} ${format === undefined ? '(default format)' : `with format ${format}`}`;
   if (type === 'integer') {
     const limit = format === 'int32' ? 2 ** 31 : 2 ** 63;
-    return { text, fits: (value) => Number.isInteger(value) && value >= -limit && value < limit };
+    return { text, fits: (value) => Number.isInteger(Number(value)) && value >= -limit && value < limit };
   }
   const most = type === 'number' && format === 'float' ? 3.4028235677973366e38 : Infinity;
-  return { text, fits: (value) => Math.abs(value) < most };
+  return { text, fits: (value) => Math.abs(Number(value)) < most };
 }

@@ -1,7 +1,7 @@
 /**
  * Defaulting and validation of the spec of a ResourceClaim: its device requests, constraints and driver configuration.
  */
-import { isRecord } from '@flotilla/base';
+import { isRecord, stringifyExactJson } from '@flotilla/base';
 import { type FieldError, invalidField, requiredField, notSupported, tooLong } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { checkEach, requireFormat, knownValue, optionalFormatted } from '../../validation/checks.ts';
@@ -117,7 +117,7 @@ function referenceListErrors(references: readonly string[] | undefined, path: st
 /** Validates opaque driver data, which must be a JSON object within the size limit. */
 export function rawErrors(field: string, raw: unknown): readonly FieldError[] {
   if (raw === undefined || raw === null) return [requiredField(field)];
-  if (Buffer.byteLength(JSON.stringify(raw)) > rawMaxBytes) return [tooLong(field, rawMaxBytes)];
+  if (Buffer.byteLength(stringifyExactJson(raw)) > rawMaxBytes) return [tooLong(field, rawMaxBytes)];
   return isRecord(raw) ? [] : [invalidField(field, '<value omitted>', 'must be a valid JSON object')];
 }
 

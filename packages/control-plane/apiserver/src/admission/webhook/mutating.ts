@@ -2,6 +2,7 @@
  * Calls the mutating admission webhooks one after another. A webhook with `reinvocationPolicy: IfNeeded` is called a
  * second time if the object was changed after its first call.
  */
+import { parseExactJson } from '@flotilla/base';
 import {
   applyJsonPatch,
   deepEqual,
@@ -22,7 +23,7 @@ import { type ConfiguredWebhook, configuredWebhooks, wantedBy } from './webhooks
  */
 async function patched(attributes: AdmissionAttributes, kind: Kind, text: string): Promise<KubeObject> {
   try {
-    const patch: unknown = text === '' ? null : JSON.parse(text);
+    const patch: unknown = text === '' ? null : parseExactJson(text);
     if (patch === null || deepEqual(patch, [])) return attributes.object;
     const { object } = await shownIn(kind, attributes);
     if (!object)

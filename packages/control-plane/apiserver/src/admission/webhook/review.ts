@@ -8,7 +8,7 @@ import {
   internalError,
   statusCodes,
 } from '@flotilla/api';
-import { isRecord, errorMessageOf, stringOrEmpty } from '@flotilla/base';
+import { isRecord, errorMessageOf, stringOrEmpty, stringifyExactJson } from '@flotilla/base';
 import type { WebhookCall, WebhookClient } from '../../egress/post-json.ts';
 import { admissionRequest } from '../matching/request.ts';
 import type { AdmissionMetrics, StepType } from '../metrics.ts';
@@ -41,13 +41,13 @@ function checkLabelled(review: Json, response: Json, uid: string): void {
   const wanted = 'admission.k8s.io/v1, Kind=AdmissionReview';
   if (got !== wanted) throw new Error(`expected webhook response of ${wanted}, got ${got}`);
   if (response['uid'] !== uid) {
-    throw new Error(`expected response.uid=${JSON.stringify(uid)}, got ${JSON.stringify(response['uid'] ?? '')}`);
+    throw new Error(`expected response.uid=${JSON.stringify(uid)}, got ${stringifyExactJson(response['uid'] ?? '')}`);
   }
   const { patch, patchType } = response;
   if (stringOrEmpty(patch) === '') return;
   if (patchType === undefined) throw new Error('webhook returned response.patch but not response.patchType');
   if (patchType !== 'JSONPatch')
-    throw new Error(`webhook returned invalid response.patchType of ${JSON.stringify(patchType)}`);
+    throw new Error(`webhook returned invalid response.patchType of ${stringifyExactJson(patchType)}`);
 }
 
 function readAnswer(review: unknown, { version, uid }: { readonly version: string; readonly uid: string }): Answer {
