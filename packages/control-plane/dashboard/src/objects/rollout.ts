@@ -2,6 +2,7 @@
  * Computes the rollout status and the revision history of a workload, like `kubectl rollout status` and
  * `kubectl rollout history`.
  */
+import { toJsonNumber } from '@flotilla/base/exact-json';
 import type {
   ControllerRevision,
   DaemonSet,
@@ -19,7 +20,7 @@ export const rollingKinds = ['Deployment', 'StatefulSet', 'DaemonSet'] as const;
 export const changeCause = 'kubernetes.io/change-cause';
 
 export interface Revision {
-  readonly number: bigint;
+  readonly number: number | bigint;
   readonly template: PodTemplateSpec;
   readonly source: ReplicaSet | ControllerRevision;
 }
@@ -30,18 +31,18 @@ export function listRevisions(
   sources: readonly Revision['source'][],
 ): readonly Revision[] {
   const own = sources.filter((source) => controllerUidOf(source) === metadata.uid);
-  return own.map(revisionOf).sort((one, other) => Number(other.number - one.number));
+  return own.map(revisionOf).sort((one, other) => Number(BigInt(other.number) - BigInt(one.number)));
 }
 
 function revisionOf(source: Revision['source']): Revision {
   if (!('spec' in source)) {
     const { metadata, spec } = (source.data as { spec: { template: PodTemplateSpec } }).spec.template;
-    return { source, number: BigInt(source.revision ?? 0), template: { metadata, spec } };
+    return { source, number: source.revision ?? 0, template: { metadata, spec } };
   }
   const { metadata, spec } = source.spec.template ?? {};
   const { 'pod-template-hash': _, ...labels } = metadata?.labels ?? {};
   const text = source.metadata.annotations?.['deployment.kubernetes.io/revision'] ?? '';
-  const number = /^\d+$/.test(text) ? BigInt(text) : 0n;
+  const number = /^\d+$/.test(text) ? toJsonNumber(BigInt(text)) : 0;
   return { source, number, template: { metadata: { ...metadata, labels }, spec } };
 }
 
