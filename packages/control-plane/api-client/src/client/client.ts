@@ -12,22 +12,21 @@ import { leaseOfFence, withOptionalFence } from '../transport/lease-fence.ts';
 import { isRenewableFence, withFenceRenewal } from '../transport/renewable-fence.ts';
 import { retryingTransport } from '../transport/retrying-transport.ts';
 import { restTransport } from '../transport/rest-transport.ts';
-import {
-  type BearerToken,
-  type CallOptions,
-  type CredentialPlugin,
-  type Fence,
-  type GetOptions,
-  type ListOptions,
-  type ObjectList,
-  type Patch,
-  type ResourceRef,
-  type RestOnlyOptions,
-  type Transport,
-  type WatchEvent,
-  type WatchOptions,
-  type WriteOptions,
-  type IntegerOptions,
+import type {
+  BearerToken,
+  CallOptions,
+  CredentialPlugin,
+  Fence,
+  GetOptions,
+  ListOptions,
+  ObjectList,
+  Patch,
+  ResourceRef,
+  RestOnlyOptions,
+  Transport,
+  WatchEvent,
+  WatchOptions,
+  WriteOptions,
 } from '../transport/transport.ts';
 import type { Manifest } from './manifest.ts';
 import { withRestoredIntegers } from '../transport/large-integers.ts';
@@ -144,7 +143,7 @@ export interface ApiClientTls {
   readonly serverName?: string | undefined;
 }
 
-export interface ApiClientOptions extends RestOnlyOptions, IntegerOptions {
+export interface ApiClientOptions extends RestOnlyOptions {
   /**
    * The protocol to use. `auto` uses gRPC, and falls back to REST if the server turns out to be kube-apiserver. It also
    * uses REST for a URL with a path, for a plugin that issues certificates, and with any of the `RestOnlyOptions`.
@@ -171,6 +170,11 @@ export interface ApiClientOptions extends RestOnlyOptions, IntegerOptions {
   readonly fieldManager?: string | undefined;
   /** Timeout of calls other than watches, in milliseconds. Default: 30,000. */
   readonly timeoutMs?: number | undefined;
+  /**
+   * The type in which integers beyond 2^53 are read. A `number` is rounded, but an update or a patch that leaves it
+   * unchanged keeps the stored integer. Writes always accept a `bigint`. Default: `number`.
+   */
+  readonly largeIntegers?: 'number' | 'bigint' | undefined;
   /** A metrics callback that is called after each attempt of every call except watches. */
   readonly onCall?: CallObserver | undefined;
 }

@@ -64,15 +64,11 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface IntegerOptions {
-  /**
-   * The type in which integers beyond 2^53 are read. A `number` is rounded, but an update or a patch that leaves it
-   * unchanged keeps the stored integer. Writes always accept a `bigint`. Default: `number`.
-   */
-  readonly largeIntegers?: 'number' | 'bigint' | undefined;
-}
+export type IntegerOptions = Pick<GetOptions, 'largeIntegers'>;
 
-export interface GetOptions extends CallOptions, IntegerOptions {
+export interface GetOptions extends CallOptions {
+  /** Overrides the client's option of the same name. */
+  readonly largeIntegers?: 'number' | 'bigint' | undefined;
   /** The resourceVersion to read. '0' accepts any cached version. Default: the latest version. */
   readonly resourceVersion?: string | undefined;
   /** Extra query parameters for aggregated APIs, such as `metricLabelSelector`. */
