@@ -1,10 +1,10 @@
 /** Tests that API clients and controllers keep 64-bit integers exact, against a real API server. */
-import { controllerRevisions, pods, statefulSets } from '@flotilla/api';
+import { controllerRevisions, pods, replicaSets, statefulSets } from '@flotilla/api';
 import { createApiClient } from '@flotilla/api-client';
 import { stringifyExactJson } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import { startControllers } from '@flotilla/controllers';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { startTestApiServer, tokens } from './api-server.ts';
 
 const server = await startTestApiServer();
@@ -47,13 +47,7 @@ for (const transport of ['grpc', 'rest'] as const) {
 }
 
 t.test("a StatefulSet's revisions and pods get the exact integers of its template", async (t) => {
-  const running = await startControllers({
-    client: exact,
-    identity: 'only',
-    controllers: ['statefulset', 'serviceaccount'],
-    leaderElection: { ttlSeconds: 60 },
-  });
-  t.teardown(() => running.close());
+  await runControllers(t, ['statefulset', 'serviceaccount']);
   const labels = { app: 'db' };
   const specWith = (seconds: bigint) => ({
     selector: { matchLabels: labels },
@@ -75,4 +69,49 @@ t.test("a StatefulSet's revisions and pods get the exact integers of its templat
   await until('there are two revisions', async () => (await revisions.list(selection)).items.length === 2);
   const { items } = await revisions.list(selection);
   t.ok(items.some(({ data }) => stringifyExactJson(data).includes(String(max - 1n))));
+});
+
+async function runControllers(t: Test, controllers: readonly string[]): Promise<void> {
+  const leaderElection = { ttlSeconds: 60 };
+  const running = await startControllers({ client: exact, identity: 'only', controllers, leaderElection });
+  t.teardown(() => running.close());
+}
+
+const merge = (body: object) => ({ type: 'application/merge-patch+json', body }) as const;
+const idleSpec = (app: string, image = 'one') => ({
+  replicas: 0,
+  selector: { matchLabels: { app } },
+  template: { metadata: { labels: { app } }, spec: { containers: [{ name: 'main', image }] } },
+});
+
+t.test('a controller overwrites an observedGeneration beyond 2^53', async (t) => {
+  const sets = exact.resource(replicaSets);
+  const set = await sets.create({
+    apiVersion: 'apps/v1',
+    kind: 'ReplicaSet',
+    metadata: at('rs'),
+    spec: idleSpec('rs'),
+  });
+  await sets.updateStatus({ ...set, status: { replicas: 0, observedGeneration: max as unknown as number } });
+  await runControllers(t, ['replicaset']);
+  await until('the status is written', async () => (await sets.get(at('rs'))).status?.observedGeneration === 1);
+  t.equal((await sets.get(at('rs'))).status?.observedGeneration, 1);
+});
+
+t.test('a StatefulSet rolls out and back after the largest revision', async (t) => {
+  await runControllers(t, ['statefulset']);
+  const sets = exact.resource(statefulSets);
+  const revisions = exact.resource(controllerRevisions);
+  const history = async () => (await revisions.list({ namespace: 'default', labelSelector: 'app=last' })).items;
+  const rollTo = async (image: string): Promise<string | undefined> => {
+    const { generation } = (await sets.patch(at('last'), merge({ spec: idleSpec('last', image) }))).metadata;
+    await until('it is observed', async () => (await sets.get(at('last'))).status?.observedGeneration === generation);
+    return (await sets.get(at('last'))).status?.updateRevision;
+  };
+  await sets.create({ apiVersion: 'apps/v1', kind: 'StatefulSet', metadata: at('last'), spec: idleSpec('last') });
+  const first = await rollTo('one');
+  for (const { metadata } of await history()) await revisions.patch(metadata, merge({ revision: max }));
+  t.not(await rollTo('two'), first);
+  t.equal(await rollTo('one'), first);
+  t.equal((await history()).at(-1)?.revision, max);
 });

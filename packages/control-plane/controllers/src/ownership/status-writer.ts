@@ -100,7 +100,8 @@ export function isUnobserved({ metadata, status }: Counting): boolean {
 }
 
 function changeOf({ stored, reported }: Report<Counting>, name: keyof Counts): number {
-  return (reported.status?.[name] ?? 0) - (stored.status?.[name] ?? 0);
+  // A stored `observedGeneration` may be a bigint.
+  return (reported.status?.[name] ?? 0) - Number(stored.status?.[name] ?? 0);
 }
 
 function isInterim(report: Report<Counting>): boolean {

@@ -60,11 +60,10 @@ export async function revisionHistory<T extends Versioned>(
   const latest = all.at(-1);
   const equal = all.filter((revision) => hasData(revision, data)).at(-1);
   if (equal && equal === latest) return { newest: equal, all, collisionCount };
-  // A revision beyond 2^53 is a bigint, which the type of the field does not say.
-  const revision = toJsonNumber(BigInt(latest?.revision ?? 0) + 1n) as number;
+  const revision = revisionAfter(latest);
   if (equal) {
     // The pod template matches an older revision, so this is a rollback. Renumber that revision to make it the newest.
-    const newest = await resource.update({ ...equal, revision }, { signal });
+    const newest = equal.revision === revision ? equal : await resource.update({ ...equal, revision }, { signal });
     return { newest, all: [...all.filter((one) => one !== equal), newest], collisionCount };
   }
 
@@ -102,6 +101,13 @@ export async function revisionHistory<T extends Versioned>(
     }
     return await resource.get(wanted.metadata, { signal });
   }
+}
+
+/** Returns the next revision number. The largest int64 has no successor, and is used again. */
+function revisionAfter(latest: ControllerRevision | undefined): number {
+  const last = BigInt(latest?.revision ?? 0);
+  // A revision beyond 2^53 is a bigint, which the type of the field does not say.
+  return toJsonNumber(last === 2n ** 63n - 1n ? last : last + 1n) as number;
 }
 
 function byRevision(a: ControllerRevision, b: ControllerRevision): number {
