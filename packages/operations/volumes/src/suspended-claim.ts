@@ -109,7 +109,11 @@ function buildCleanupPod(claim: ClaimName, model: Pod | undefined, { command, im
       volumes: [{ name: 'volume', persistentVolumeClaim: { claimName: claim.name } }],
       restartPolicy: 'Never',
       automountServiceAccountToken: false,
-      tolerations: [...tolerations, { key: 'node.kubernetes.io/disk-pressure', operator: 'Exists' }],
+      // A time limit means nothing to so short a pod, and a huge one would have been rounded when it was read.
+      tolerations: [
+        ...tolerations.map(({ tolerationSeconds: _, ...unlimited }) => unlimited),
+        { key: 'node.kubernetes.io/disk-pressure', operator: 'Exists' },
+      ],
       securityContext,
       imagePullSecrets,
       hostUsers,
