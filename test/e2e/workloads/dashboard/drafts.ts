@@ -38,6 +38,9 @@ export async function testDrafts(t: Test, dashboard: Dashboard): Promise<void> {
   });
 
   await t.test('a draft is checked again after an outage, and outlives its object', async (t) => {
+    // A draft that starts before the page shows the applied version would rightly conflict with it.
+    await shows(t, page.getByRole('status'), 'Applied.');
+    await shows(t, editor, 'own: new');
     await page.route(/dryRun/, (route) => route.abort());
     await type(configMap('draft', { own: 'precious' }), 'not responding');
     await page.unrouteAll();

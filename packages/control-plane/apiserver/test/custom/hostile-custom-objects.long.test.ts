@@ -184,7 +184,7 @@ t.test('a CRD printer column whose JSONPath doubles its matches at each step doe
 
 t.test('a number in a custom resource that overflows a double is rejected instead of being stored as null', (t) => {
   const { codec } = kindOf({ 'x-kubernetes-preserve-unknown-fields': true });
-  t.throws(() => codec.decode(widget(JSON.parse('{"b":1e400}'))), /a\.b is an integer beyond/u);
+  t.throws(() => codec.decode(widget(JSON.parse('{"b":1e400}'))), /a\.b is beyond 2\^53/u);
   t.end();
 });
 
