@@ -111,7 +111,7 @@ function buildCleanupPod(claim: ClaimName, model: Pod | undefined, { command, im
       automountServiceAccountToken: false,
       // A time limit means nothing to so short a pod, and a huge one would have been rounded when it was read.
       tolerations: [
-        ...tolerations.map(({ tolerationSeconds: _, ...unlimited }) => unlimited),
+        ...tolerations.map(({ tolerationSeconds: _seconds, ...unlimited }) => unlimited),
         { key: 'node.kubernetes.io/disk-pressure', operator: 'Exists' },
       ],
       securityContext,
