@@ -113,9 +113,10 @@ void t.test(
   },
 );
 
-void t.test('flotilla fails if its output does not fit on the disk', needs('bash'), (t) => {
-  if (existsSync('/dev/full'))
-    t.match(bash('flotilla example 2>&1 >/dev/full; echo "exit $?"'), /no space left.*\nexit 1\n$/);
+const needsFullDisk = existsSync('/dev/full') ? needs('bash') : { skip: 'needs /dev/full' };
+
+void t.test('flotilla fails if its output does not fit on the disk', needsFullDisk, (t) => {
+  t.match(bash('flotilla example 2>&1 >/dev/full; echo "exit $?"'), /no space left.*\nexit 1\n$/);
   t.end();
 });
 
