@@ -28,6 +28,7 @@ const scalars = new Map([
   ['[]byte', 'bytes'],
   ['any', 'raw'],
   ['types.UID', 'string'],
+  ['types.NodeName', 'string'],
   ['resource.Quantity', 'quantity'],
   ['intstr.IntOrString', 'intOrString'],
   ['runtime.RawExtension', 'raw'],
@@ -48,13 +49,14 @@ const scalarStructs = new Map([
 /**
  * The named Go list types that protobuf encodes as a wrapper message. All other lists are encoded as repeated fields.
  */
-const messageLists = new Set(['ExtraValue', 'Verbs']);
+const messageLists = new Set(['AttestationValue', 'ExtraValue', 'Verbs']);
 
 const imports = new Map([
   ['metav1', ['meta/v1']],
   ['corev1', ['core/v1']],
   ['apiv1', ['core/v1']],
   ['authenticationv1', ['authentication/v1']],
+  ['schedulingv1alpha3', ['scheduling/v1alpha3']],
   ['v1', ['core/v1', 'meta/v1']],
 ]);
 

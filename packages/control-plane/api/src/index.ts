@@ -110,7 +110,10 @@ export {
 } from './kinds/storage/csi.ts';
 export { clusterRoleBindings, roleBindings } from './kinds/rbac/bindings.ts';
 export { clusterRoles, roles } from './kinds/rbac/roles.ts';
-export { resourceClaimTemplates, resourceClaims } from './kinds/resource/resource-claims.ts';
+export { deviceTaintRules } from './kinds/resource/device-taint-rule.ts';
+export { podGroups } from './kinds/scheduling/pod-group.ts';
+export { workloads } from './kinds/scheduling/workload.ts';
+export { deviceClasses, resourceClaimTemplates, resourceClaims } from './kinds/resource/resource-claims.ts';
 export { resourceSlices } from './kinds/resource/resource-slice.ts';
 export { tokenReviews } from './kinds/authentication/reviews.ts';
 export { subjectAccessReviews } from './kinds/authorization/reviews.ts';

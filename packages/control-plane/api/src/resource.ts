@@ -135,7 +135,7 @@ export interface Strategy<T extends KubeObject = KubeObject> {
    * therefore runs after `managedFields` are computed, so a client that sent a dropped field is still recorded as its
    * manager, as in Kubernetes.
    */
-  dropDisabledFields?(object: T): T;
+  dropDisabledFields(object: T): T;
   /**
    * Prepares a new object: clears the fields that clients may not set, and sets `metadata.generation` to 1 if the
    * resource uses it.
@@ -145,7 +145,7 @@ export interface Strategy<T extends KubeObject = KubeObject> {
    * Prepares an update of the main resource: keeps the old status, and increments `metadata.generation` if the spec
    * changed.
    */
-  prepareForUpdate(object: T, old: T): T;
+  prepareForUpdate(object: T, old: T, now: string): T;
   /**
    * Prepares a status update: discards all changes except those to the status and to parts of the metadata. `now` is an
    * RFC 3339 timestamp.

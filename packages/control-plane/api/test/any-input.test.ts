@@ -119,7 +119,7 @@ function live(kind: Kind, object: KubeObject, old: KubeObject): void {
   const before = strategy.prepareForCreate(kind.resource.defaults(old));
   kind.resource.validate(created);
   kind.resource.warnings(created, undefined);
-  kind.resource.validateUpdate(strategy.prepareForUpdate(created, before), before);
+  kind.resource.validateUpdate(strategy.prepareForUpdate(created, before, '2026-01-01T00:00:00Z'), before);
   kind.resource.validateStatusUpdate(strategy.prepareForStatusUpdate(object, before, '2026-01-01T00:00:00Z'), before);
   strategy.gracePeriodSeconds(object, undefined);
   buildTable(kind, [kind.fromStored(object), kind.fromStored(created)], {

@@ -35,7 +35,7 @@ function problems<T extends KubeObject>(kind: Kind<T>, body: Json): readonly str
 function updateProblems<T extends KubeObject>(kind: Kind<T>, before: Json, after: Json): readonly string[] {
   const old = created(kind, before);
   return kind.resource
-    .validateUpdate(kind.resource.strategy.prepareForUpdate(created(kind, after), old), old)
+    .validateUpdate(kind.resource.strategy.prepareForUpdate(created(kind, after), old, '2026-01-01T00:00:00Z'), old)
     .map(fieldErrorText);
 }
 
@@ -71,6 +71,7 @@ void t.test(
     const kept = services.resource.strategy.prepareForUpdate(
       created(services, { spec: { type: 'NodePort', ports: [{ name: 'a', port: 80 }] } }),
       old,
+      '2026-01-01T00:00:00Z',
     );
     t.match(kept.spec, { clusterIP: '10.0.0.1', clusterIPs: ['10.0.0.1'], ports: [{ nodePort: 30080 }] });
     t.same(updateProblems(services, { spec }, { spec: { ...spec, clusterIP: '10.0.0.2' } }), [
@@ -85,9 +86,12 @@ void t.test('a new Namespace is Active and has the name label and the kubernetes
   t.same(namespace.metadata.labels, { 'kubernetes.io/metadata.name': 'x' });
   t.same(namespace.spec, { finalizers: ['kubernetes'] });
   t.same(namespace.status, { phase: 'Active' });
-  t.same(namespaces.resource.strategy.prepareForUpdate({ ...namespace, spec: {} }, namespace).spec, {
-    finalizers: ['kubernetes'],
-  });
+  t.same(
+    namespaces.resource.strategy.prepareForUpdate({ ...namespace, spec: {} }, namespace, '2026-01-01T00:00:00Z').spec,
+    {
+      finalizers: ['kubernetes'],
+    },
+  );
   t.end();
 });
 

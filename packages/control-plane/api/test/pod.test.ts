@@ -103,7 +103,7 @@ void t.test('pod validation requires a name that is a DNS subdomain, a namespace
 });
 
 function updated(change: (pod: Pod) => Pod, old: Pod = stored()): Pod {
-  return pods.resource.strategy.prepareForUpdate(change(old), old);
+  return pods.resource.strategy.prepareForUpdate(change(old), old, '2026-01-01T00:00:00Z');
 }
 
 function stored(): Pod {

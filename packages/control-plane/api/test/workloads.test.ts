@@ -84,7 +84,7 @@ void t.test(
   (t) => {
     const old = made(plain);
     const update = (change: Partial<Deployment>): Deployment =>
-      deployments.resource.strategy.prepareForUpdate({ ...old, ...change }, old);
+      deployments.resource.strategy.prepareForUpdate({ ...old, ...change }, old, '2026-01-01T00:00:00Z');
     const moved = update({ spec: { ...old.spec, selector: { matchLabels: { app: 'web', x: 'y' } } } });
     t.ok(
       deployments.resource

@@ -32,6 +32,7 @@ import { nodeIpamController } from './node-ipam/index.ts';
 import { nodeLifecycleController } from './node-lifecycle/index.ts';
 import { nodeTtlController } from './node-ttl/index.ts';
 import { podGarbageCollector } from './pod-gc/index.ts';
+import { podGroupProtectionController } from './pod-group-protection/index.ts';
 import { rebalanceController } from './rebalance/index.ts';
 import { replicaSetController } from './replica-set/index.ts';
 import { replicationController } from './replication-controller/index.ts';
@@ -74,6 +75,7 @@ export const allControllers: readonly ControllerDefinition[] = [
   attachDetachController,
   resourceClaimController,
   deviceTaintEvictionController,
+  podGroupProtectionController,
   endpointSliceController,
   endpointsController,
   endpointSliceMirroringController,

@@ -61,9 +61,12 @@ import { runtimeClasses } from './node/runtime-class.ts';
 import { podDisruptionBudgets } from './policy/pod-disruption-budget.ts';
 import { clusterRoleBindings, roleBindings } from './rbac/bindings.ts';
 import { clusterRoles, roles } from './rbac/roles.ts';
+import { deviceTaintRules } from './resource/device-taint-rule.ts';
 import { deviceClasses, resourceClaimTemplates, resourceClaims } from './resource/resource-claims.ts';
 import { resourceSlices } from './resource/resource-slice.ts';
+import { podGroups } from './scheduling/pod-group.ts';
 import { priorityClasses } from './scheduling/priority-class.ts';
+import { workloads } from './scheduling/workload.ts';
 import {
   csiDrivers,
   csiNodes,
@@ -113,6 +116,8 @@ const storedKinds: readonly Kind[] = [
   roleBindings,
   roles,
   priorityClasses,
+  podGroups,
+  workloads,
   csiDrivers,
   csiNodes,
   csiStorageCapacities,
@@ -131,6 +136,7 @@ const storedKinds: readonly Kind[] = [
   flowSchemas,
   priorityLevelConfigurations,
   deviceClasses,
+  deviceTaintRules,
   resourceClaims,
   resourceClaimTemplates,
   resourceSlices,

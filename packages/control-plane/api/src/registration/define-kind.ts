@@ -10,6 +10,7 @@ import type { KubeObject } from '../object.ts';
 import { decode } from '../schema/decode.ts';
 import type { Model } from '../schema/schema.ts';
 import { ageColumn, nameColumn } from '../columns.ts';
+import { withoutDisabledFields } from './disabled-fields.ts';
 import { apiVersionOf } from './kind-registry.ts';
 import { freshMetadata, metadataFromOld, withMetadata } from '../object-rules.ts';
 import {
@@ -65,14 +66,14 @@ export interface KindDefinition<T extends KubeObject> {
   readonly statusMetadata?: Partial<MetadataRules>;
   /** Whether finalizer names without a domain prefix are accepted. The client then gets a warning. */
   readonly takesPlainFinalizers?: boolean;
-  /** A warning that is returned on every create, for example that no controller acts on this kind yet. */
-  readonly notice?: string;
   /** The deprecation warning for clients that use this version. See `Kind`. */
   readonly deprecation?: string;
   /** The API verbs that the resource supports. Default: all eight verbs. */
   readonly verbs?: readonly Verb[];
   /** The subresources other than `status`, which is added automatically if the model has a status field. */
   readonly subresources?: readonly Subresource[];
+  /** Whether the `status` subresource is missing although the model has a status, because its feature gate is off. */
+  readonly lacksStatusSubresource?: boolean;
   /** The supported field selectors, in addition to `metadata.name` and `metadata.namespace`. */
   readonly fieldSelectors?: FieldLabels<T>;
   /** The kind's table columns. Default: `Name` and `Age`. */
@@ -98,7 +99,7 @@ export interface KindDefinition<T extends KubeObject> {
    * Overrides of the default strategy. The `prepareFor…` hooks run after the metadata and status handling that all
    * kinds share.
    */
-  readonly strategy?: Partial<Strategy<T>>;
+  readonly strategy?: Partial<Omit<Strategy<T>, 'dropDisabledFields'>>;
 }
 
 const allVerbs: readonly Verb[] = ['create', 'delete', 'deletecollection', 'get', 'list', 'patch', 'update', 'watch'];
@@ -139,7 +140,7 @@ function statusSubresource<T extends KubeObject>(definition: KindDefinition<T>):
   const { group, version, kind, model, verbs = allVerbs } = definition;
   // A kind that cannot be updated, such as a TokenReview, gets no status subresource. Its status appears only in the
   // response.
-  if (!('status' in model.fields) || !verbs.includes('update')) return [];
+  if (!('status' in model.fields) || !verbs.includes('update') || definition.lacksStatusSubresource) return [];
   const responseKind = { group, version, kind };
   return [{ name: 'status', responseKind, verbs: ['get', 'patch', 'update'], model, part: statusPart }];
 }
@@ -152,7 +153,8 @@ function strategyOf<T extends KubeObject>(definition: KindDefinition<T>): Strate
   const { model, strategy = {}, raisesGeneration, isCreatedWithStatus = false } = definition;
   const hasStatus = 'status' in model.fields;
   const firstGeneration = raisesGeneration && 1;
-  const withoutDisabled = (object: T): T => strategy.dropDisabledFields?.(object) ?? object;
+  const withoutDisabled = (object: T, old?: T): T =>
+    definition.codec?.isCompiled === false ? object : withoutDisabledFields(model, object, old);
   return {
     allowUnconditionalUpdate: true,
     allowCreateOnUpdate: false,
@@ -162,26 +164,27 @@ function strategyOf<T extends KubeObject>(definition: KindDefinition<T>): Strate
     gracePeriodSeconds: () => undefined,
     prepareForDelete: (object) => object,
     ...strategy,
+    dropDisabledFields: withoutDisabled,
     prepareForCreate: (object) => {
       const fresh = freshMetadata(withoutDisabled(object), firstGeneration);
       const unreported = hasStatus && !isCreatedWithStatus ? { ...fresh, status: emptyStatusOf(model) } : fresh;
       return strategy.prepareForCreate?.(unreported) ?? unreported;
     },
-    prepareForUpdate: (object, old) => {
-      const kept = metadataFromOld(withoutDisabled(hasStatus ? withStatusOf(object, old) : object), old);
-      const prepared = strategy.prepareForUpdate?.(kept, old) ?? kept;
+    prepareForUpdate: (object, old, now) => {
+      const kept = metadataFromOld(withoutDisabled(hasStatus ? withStatusOf(object, old) : object, old), old);
+      const prepared = strategy.prepareForUpdate?.(kept, old, now) ?? kept;
       const raised = raisesGeneration?.(prepared, old) === true;
       return raised ? withMetadata(prepared, { generation: (old.metadata.generation ?? 0) + 1 }) : prepared;
     },
     prepareForStatusUpdate: (object, old, now) => {
-      const kept = onlyStatusOf(object, old);
+      const kept = withoutDisabled(onlyStatusOf(object, old), old);
       return strategy.prepareForStatusUpdate?.(kept, old, now) ?? kept;
     },
   };
 }
 
 function resourceOf<T extends KubeObject>(definition: KindDefinition<T>, versions: readonly Kind[]): Resource<T> {
-  const { group, plural, kind, namespaced, nameRule, notice, takesPlainFinalizers = false } = definition;
+  const { group, plural, kind, namespaced, nameRule, takesPlainFinalizers = false } = definition;
   const rules = { namespaced, nameRule, takesPlainFinalizers };
   const lenient = { ...rules, nameRule: pathSegmentProblems };
   const updateRules = definition.checksNameOnCreateOnly ? lenient : rules;
@@ -219,7 +222,6 @@ function resourceOf<T extends KubeObject>(definition: KindDefinition<T>, version
       ...(definition.validateStatusUpdate?.(object, old) ?? []),
     ],
     warnings: (object, old) => [
-      ...(notice !== undefined && !old ? [notice] : []),
       ...(takesPlainFinalizers ? finalizerWarnings(object.metadata, old?.metadata) : []),
       ...(definition.warnings?.(object, old) ?? []),
     ],

@@ -46,5 +46,5 @@ export function fromKubeApiserver(value: Buffer): KubeObject {
   const kind = builtinKinds.byType(type);
   if (!kind) return json as unknown as KubeObject;
   const object = kind.resource.defaults(kind.toStored(kind.codec.decode({ ...json, ...type }).object));
-  return kind.resource.strategy.dropDisabledFields?.(object) ?? object;
+  return kind.resource.strategy.dropDisabledFields(object);
 }

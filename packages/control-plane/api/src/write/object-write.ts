@@ -302,7 +302,7 @@ function replacement(
     const now = timestamp(dependencies.clock.wallMs());
     switch (part.rules) {
       case 'object':
-        return resource.strategy.prepareForUpdate(object, stored);
+        return resource.strategy.prepareForUpdate(object, stored, now);
       case 'status':
         return resource.strategy.prepareForStatusUpdate(object, stored, now);
       case 'none':

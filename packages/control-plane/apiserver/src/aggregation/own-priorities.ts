@@ -20,12 +20,13 @@ const builtin: Readonly<Record<string, readonly [group: number, versions: Readon
   'storage.k8s.io': [16_800, { v1: 15 }],
   'admissionregistration.k8s.io': [16_700, { v1: 15 }],
   'apiextensions.k8s.io': [16_700, { v1: 15 }],
-  'scheduling.k8s.io': [16_600, { v1: 15 }],
+  'scheduling.k8s.io': [16_600, { v1: 15, v1beta1: 9 }],
   'coordination.k8s.io': [16_500, { v1: 15 }],
   'node.k8s.io': [16_300, { v1: 15 }],
   'discovery.k8s.io': [16_200, { v1: 15 }],
   'resource.k8s.io': [16_200, { v1: 21 }],
   'flowcontrol.apiserver.k8s.io': [16_100, { v1: 21 }],
+  'storagemigration.k8s.io': [15_800, { v1: 15 }],
   // These are the priorities that metrics-server uses in its APIService.
   'metrics.k8s.io': [100, { v1beta1: 100 }],
 };

@@ -78,7 +78,10 @@ function write(kind: Kind, text: string): void {
   const created = kind.resource.strategy.prepareForCreate(kind.resource.defaults(object));
   const errors = [
     ...kind.resource.validate(created),
-    ...kind.resource.validateUpdate(kind.resource.strategy.prepareForUpdate(object, created), created),
+    ...kind.resource.validateUpdate(
+      kind.resource.strategy.prepareForUpdate(object, created, '2026-01-01T00:00:00Z'),
+      created,
+    ),
   ];
   JSON.stringify(invalidObject(kind, 'v0', errors).status);
   JSON.stringify(

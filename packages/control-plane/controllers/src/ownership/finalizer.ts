@@ -9,6 +9,11 @@ interface Held<T extends KubeObject> {
   readonly finalizer: string;
 }
 
+/** Returns true if the object is being deleted and still has the finalizer. */
+export function isHeldBy(finalizer: string, { metadata }: KubeObject): boolean {
+  return metadata.deletionTimestamp !== undefined && metadata.finalizers?.includes(finalizer) === true;
+}
+
 export async function removeFinalizer<T extends KubeObject>(
   { client }: Pick<ControllerContext, 'client'>,
   { type, object, finalizer }: Held<T>,

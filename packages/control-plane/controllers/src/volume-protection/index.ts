@@ -5,7 +5,6 @@
  * to a claim, and a class if a claim or a volume refers to it.
  */
 import {
-  type KubeObject,
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
@@ -20,7 +19,7 @@ import { keyOf } from '@flotilla/api-client';
 import { blockedDeletions, formatObjectSample } from '../framework/blocked-deletions.ts';
 import type { Index } from '../caches/caches.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
-import { removeFinalizer } from '../ownership/finalizer.ts';
+import { isHeldBy, removeFinalizer } from '../ownership/finalizer.ts';
 import { byClaim } from './claims-of-pod.ts';
 
 const claimFinalizer = 'kubernetes.io/pvc-protection';
@@ -32,10 +31,6 @@ const volumesByClass: Index<PersistentVolume> = {
   name: 'attributes class',
   valuesOf: ({ spec }) => (spec.volumeAttributesClassName ? [spec.volumeAttributesClassName] : []),
 };
-
-function isHeldBy(finalizer: string, { metadata }: KubeObject): boolean {
-  return metadata.deletionTimestamp !== undefined && metadata.finalizers?.includes(finalizer) === true;
-}
 
 export const claimProtectionController: ControllerDefinition = {
   name: 'persistentvolumeclaim-protection-controller',

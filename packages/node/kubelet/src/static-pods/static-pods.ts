@@ -72,7 +72,7 @@ export function readStaticPod(text: string, { nodeName, clock }: Pick<StaticPods
   // The kubelet computes with numbers, and the decoder rejects a large integer that is not a bigint.
   const { object } = decodeObject(pods, JSON.parse(stringifyExactJson(value)));
   const hash = createHash('sha256').update(nodeName).update(text).digest('hex').slice(0, 32);
-  const { metadata, spec } = pods.resource.defaults(pods.resource.strategy.dropDisabledFields?.(object) ?? object);
+  const { metadata, spec } = pods.resource.defaults(pods.resource.strategy.dropDisabledFields(object));
   const pod: Pod = {
     ...object,
     metadata: {

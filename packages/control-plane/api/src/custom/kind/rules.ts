@@ -38,6 +38,7 @@ export function customStrategy({ subresources }: CustomResourceDefinitionVersion
     dependents: 'deleted',
     deleteAnswer: 'status',
     gracePeriodSeconds: () => undefined,
+    dropDisabledFields: (object) => object,
     prepareForDelete: (object) => object,
     prepareForCreate: (object) => freshMetadata(hasStatus ? withStatusOf(object, nothing) : object, 1),
     prepareForUpdate(object, old) {

@@ -6,7 +6,6 @@ import { parsePercent } from '../../int-or-percent.ts';
 import type { DaemonSet, DaemonSetUpdateStrategy, RollingUpdateDaemonSet } from '../../object.ts';
 import { whenFieldChanged, deepEqual } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
-import { dropDisabledWorkloadFields } from '../../pod/disabled-fields.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validation/template.ts';
 import { type Codec, compiledCodec } from '../../schema/codec.ts';
@@ -179,7 +178,6 @@ export const daemonSets = defineKind<DaemonSet>({
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: false }),
   raisesGeneration: whenFieldChanged('spec'),
   strategy: {
-    dropDisabledFields: dropDisabledWorkloadFields,
     prepareForCreate: (object) => withTemplateGeneration(object, templateGenerationOf(object)),
     prepareForUpdate: countTemplates,
     prepareForStatusUpdate: countTemplates,

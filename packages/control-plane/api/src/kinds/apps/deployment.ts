@@ -6,7 +6,6 @@ import { forbidden, invalidField, requiredField, notSupported, type FieldError }
 import { parsePercent } from '../../int-or-percent.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
-import { dropDisabledWorkloadFields } from '../../pod/disabled-fields.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validation/template.ts';
 import { atMostAll, countOrPercent, nonNegative } from '../../validation/checks.ts';
@@ -120,7 +119,6 @@ export const deployments = defineKind<Deployment>({
   raisesGeneration: (object, old) =>
     !deepEqual(object.spec, old.spec) || !deepEqual(object.metadata.annotations, old.metadata.annotations),
   strategy: {
-    dropDisabledFields: dropDisabledWorkloadFields,
     statusKeeps: [['metadata', 'labels']],
     prepareForStatusUpdate: (object, { metadata }) => ({
       ...object,

@@ -5,7 +5,6 @@ import { ageColumn, integerColumn, nameColumn } from '../../columns.ts';
 import type { FieldError } from '../../field-error.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
-import { dropDisabledWorkloadFields } from '../../pod/disabled-fields.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validation/template.ts';
 import { nonNegative } from '../../validation/checks.ts';
@@ -64,7 +63,6 @@ export const replicaSets = defineKind<ReplicaSet>({
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),
   raisesGeneration: whenFieldChanged('spec'),
   strategy: {
-    dropDisabledFields: dropDisabledWorkloadFields,
     prepareForCreate: (object) => ({ ...object, status: { replicas: 0 } }),
   },
 });

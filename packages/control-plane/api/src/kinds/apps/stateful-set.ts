@@ -6,7 +6,6 @@ import { parsePercent } from '../../int-or-percent.ts';
 import type { PersistentVolumeClaim, PodTemplateSpec, StatefulSet, StatefulSetSpec } from '../../object.ts';
 import { whenFieldChanged, deepEqual } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
-import { dropDisabledWorkloadFields } from '../../pod/disabled-fields.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validation/template.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -183,5 +182,4 @@ export const statefulSets = defineKind<StatefulSet>({
       : []),
   ],
   raisesGeneration: whenFieldChanged('spec'),
-  strategy: { dropDisabledFields: dropDisabledWorkloadFields },
 });

@@ -6,7 +6,6 @@ import { type FieldError, invalidField, requiredField, notSupported } from '../.
 import type { CronJob } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { selectorText } from '../../pod/pod-columns.ts';
-import { dropDisabledWorkloadFields } from '../../pod/disabled-fields.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { nonNegative, requireOneOf } from '../../validation/checks.ts';
@@ -147,10 +146,5 @@ export const cronJobs = defineKind<CronJob>({
     namesPods: true,
   }),
   raisesGeneration: whenFieldChanged('spec'),
-  strategy: {
-    dropDisabledFields: (object) => ({
-      ...object,
-      spec: { ...object.spec, jobTemplate: dropDisabledWorkloadFields(object.spec.jobTemplate) },
-    }),
-  },
+  strategy: {},
 });

@@ -6,7 +6,6 @@ import { humanDuration } from '../../units/duration.ts';
 import type { Job } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
-import { dropDisabledWorkloadFields } from '../../pod/disabled-fields.ts';
 import { withTemplateLabels } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
@@ -76,7 +75,6 @@ export const jobs = defineKind<Job>({
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),
   raisesGeneration: whenFieldChanged('spec'),
   strategy: {
-    dropDisabledFields: dropDisabledWorkloadFields,
     dependents: 'orphaned',
     deleteWarnings: (options) => (askedPropagation(options) === undefined ? [orphanWarning] : []),
     prepareForCreate: withSelector,

@@ -4,10 +4,11 @@
  */
 import type { Pod } from '../../object.ts';
 import { isMirrorPod } from '../../pod/annotations.ts';
-import { dropDisabledPodFields } from '../../pod/disabled-fields.ts';
+import { withoutDisabledFields } from '../../registration/disabled-fields.ts';
 import { forbidden, type FieldError } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
 import type { Part } from '../../resource.ts';
+import { loadModel } from '../../schema/model-of.ts';
 import { replaceOnlySpec, podPartErrors } from './pod-part.ts';
 
 const field = 'spec.ephemeralContainers';
@@ -27,7 +28,7 @@ export const ephemeralContainersPart: Part = {
   merged: (sent) => sent,
   rules: {
     prepare: (object: Pod, old: Pod) => {
-      const { ephemeralContainers } = dropDisabledPodFields(object).spec;
+      const { ephemeralContainers } = withoutDisabledFields(loadModel('core/v1', 'Pod'), object, old).spec;
       return replaceOnlySpec(object, old, { ...old.spec, ephemeralContainers });
     },
     validate: (object: Pod, old: Pod) =>

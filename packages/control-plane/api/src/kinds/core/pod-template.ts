@@ -3,7 +3,6 @@ import { joinOrNone, labelsText, nameColumn, textColumn } from '../../columns.ts
 import { defineKind } from '../../registration/define-kind.ts';
 import type { PodTemplate } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
-import { dropDisabledTemplateFields } from '../../pod/disabled-fields.ts';
 import { defaultPodTemplate } from '../../pod/pod-defaults.ts';
 import { validatePodTemplate } from '../../pod/validation/pod-spec.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -36,5 +35,5 @@ export const podTemplates = defineKind<PodTemplate>({
   validate: ({ template }) => (template ? validatePodTemplate(template, 'template') : []),
   warnings: workloadWarnings('template', ({ template }) => template, { namesPods: false }),
   raisesGeneration: whenFieldChanged('template'),
-  strategy: { dropDisabledFields: dropDisabledTemplateFields, deleteAnswer: 'object' },
+  strategy: { deleteAnswer: 'object' },
 });

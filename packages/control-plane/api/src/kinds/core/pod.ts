@@ -1,7 +1,6 @@
 /** Defines the Pod kind, a group of containers that run together on one node. */
 import type { Pod, PodStatus } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { dropDisabledPodFields } from '../../pod/disabled-fields.ts';
 import { defaultPodOnly, defaultPodSpec, defaultPodStatus } from '../../pod/pod-defaults.ts';
 import { isFinished } from '../../pod/phase.ts';
 import { podColumns } from '../../pod/pod-columns.ts';
@@ -162,7 +161,6 @@ export const pods = defineKind<Pod>({
   ],
   raisesGeneration: whenFieldChanged('spec'),
   strategy: {
-    dropDisabledFields: dropDisabledPodFields,
     deleteAnswer: 'object',
     preparationWarnings: copiedAppArmorWarnings,
     prepareForCreate: (object) => ({ ...withAppArmorFields(withSelectedLabels(object)), status: firstStatus(object) }),

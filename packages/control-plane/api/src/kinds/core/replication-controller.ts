@@ -15,7 +15,6 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import type { ReplicationController } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
-import { dropDisabledWorkloadFields } from '../../pod/disabled-fields.ts';
 import { defaultPodTemplate, withTemplateLabels } from '../../pod/pod-defaults.ts';
 import { validatePodTemplate } from '../../pod/validation/pod-spec.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -118,5 +117,5 @@ export const replicationControllers = defineKind<ReplicationController>({
   validateStatusUpdate: ({ status }) => replicaCountErrors(status),
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),
   raisesGeneration: whenFieldChanged('spec'),
-  strategy: { dropDisabledFields: dropDisabledWorkloadFields, dependents: 'orphaned' },
+  strategy: { dependents: 'orphaned' },
 });

@@ -19,7 +19,6 @@ export const devicesShared = {
   group: 'resource.k8s.io',
   version: 'v1',
   nameRule: dnsSubdomainProblems,
-  notice: 'devices are not allocated yet: the scheduler of Flotilla gives no pod a device',
 } as const;
 
 function stateText({ metadata, status }: v1.ResourceClaim): string {

@@ -87,7 +87,7 @@ function devicePlaceErrors(device: v1.Device, path: string, isPerDevice: boolean
   ];
 }
 
-function taintErrors({ key, value = '', effect }: v1.DeviceTaint, path: string): readonly FieldError[] {
+export function taintErrors({ key, value = '', effect }: v1.DeviceTaint, path: string): readonly FieldError[] {
   return [
     ...invalidAll(`${path}.key`, key, qualifiedNameProblems(key)),
     ...invalidAll(`${path}.value`, value, labelValueProblems(value)),

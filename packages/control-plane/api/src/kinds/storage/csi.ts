@@ -182,6 +182,7 @@ export const csiNodes = defineKind<CSINode>({
   ...shared,
   kind: 'CSINode',
   plural: 'csinodes',
+  lacksStatusSubresource: true,
   namespaced: false,
   model: loadModel('storage/v1', 'CSINode'),
   columns: [

@@ -57,6 +57,13 @@ function claimErrors(claims: readonly PodResourceClaim[] | undefined, path: stri
   });
 }
 
+function schedulingGroupErrors({ schedulingGroup }: PodSpec, field: string): readonly FieldError[] {
+  if (!schedulingGroup) return [];
+  const { podGroupName } = schedulingGroup;
+  if (podGroupName === undefined) return [invalidField(field, null, 'must specify one of: `podGroupName`')];
+  return givenFormatted(field, podGroupName, dnsSubdomainProblems);
+}
+
 /**
  * Checks that the `fileKeyRef` of each environment variable refers to an emptyDir volume. Such a variable is read from
  * a file that an earlier container wrote.
@@ -100,6 +107,7 @@ export function validatePodSpec(spec: PodSpec, path: string, metadata?: ObjectMe
       invalidAll(`${at}.conditionType`, conditionType, qualifiedNameProblems(conditionType)),
     ),
     ...validateScheduling(spec, path),
+    ...schedulingGroupErrors(spec, `${path}.schedulingGroup.podGroupName`),
     ...validateHostUsers(spec, path),
     ...optionalFormatted(`${path}.serviceAccountName`, spec.serviceAccountName, dnsSubdomainProblems),
     ...optionalFormatted(`${path}.nodeName`, spec.nodeName, dnsSubdomainProblems),

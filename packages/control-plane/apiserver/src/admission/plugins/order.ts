@@ -18,6 +18,7 @@ import { type TolerationDefaults, defaultTolerationSeconds } from './default-tol
 import { denyServiceExternalIPs } from './deny-service-external-ips.ts';
 import { deviceRights } from './device-rights.ts';
 import { disabledAddons } from './disabled-addons.ts';
+import { podGroupProtection, storageObjectInUseProtection } from './in-use-protection.ts';
 import { ingressRestriction } from './ingress-restriction.ts';
 import { limitRanger } from './limit-ranger.ts';
 import { namespaceLifecycle } from './namespace-lifecycle.ts';
@@ -35,7 +36,6 @@ import { type RoleRights, roleGrants } from './role-grants.ts';
 import { runtimeClass } from './runtime-class.ts';
 import { type AccountDependencies, serviceAccount } from './service-account.ts';
 import { serviceIsolation } from './service-isolation.ts';
-import { storageObjectInUseProtection } from './storage-object-in-use-protection.ts';
 import { suspendedClaims } from './suspended-claims.ts';
 import { taintNodesByCondition } from './taint-nodes-by-condition.ts';
 import { mutatingPolicies } from '../policy/mutating.ts';
@@ -90,6 +90,7 @@ function allPlugins({
     defaultTolerationSeconds(tolerations),
     defaultStorageClass,
     storageObjectInUseProtection,
+    podGroupProtection,
     ownerReferencesPermissionEnforcement(allows, kinds),
     persistentVolumeClaimResize,
     runtimeClass,

@@ -1,17 +1,24 @@
 /**
- * The Priority admission plugin sets a new pod's priority from its PriorityClass. A pod that names no class gets the
+ * The Priority admission plugin sets the priority of a new pod or PodGroup from its PriorityClass. One that names no class gets the
  * priority of the default class, or 0 if there is no default class.
  */
-import { type Pod, type PriorityClass, priorityClasses } from '@flotilla/api';
-import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, admissionRejection } from '../plugin.ts';
+import { type Pod, type PodGroup, type PriorityClass, priorityClasses } from '@flotilla/api';
+import {
+  type AdmissionAttributes,
+  type AdmissionPlugin,
+  type ClusterReader,
+  admissionRejection,
+  isCreation,
+} from '../plugin.ts';
 
 type Urgency = Pick<PriorityClass, 'value' | 'preemptionPolicy'> & { readonly className: string | undefined };
 
 export const priority: AdmissionPlugin = {
   name: 'Priority',
-  resources: ['pods', 'priorityclasses.scheduling.k8s.io'],
+  resources: ['pods', 'podgroups.scheduling.k8s.io', 'priorityclasses.scheduling.k8s.io'],
   async mutate(attributes, cluster) {
     const { object, current, operation, resource, subresource } = attributes;
+    if (resource.resource === 'podgroups' && isCreation(attributes)) return withGroupPriority(attributes, cluster);
     if (resource.resource !== 'pods' || subresource !== '' || operation === 'DELETE') return object;
     const pod = object as Pod;
     if (current) return withKeptUrgency(pod, current as Pod);
@@ -30,7 +37,7 @@ export const priority: AdmissionPlugin = {
   /** Rejects a PriorityClass with `globalDefault` if another class is already the default. */
   async validate(attributes, cluster) {
     const { object, operation, resource, subresource } = attributes;
-    if (resource.resource === 'pods' || operation === 'DELETE' || subresource !== '') return;
+    if (resource.resource !== 'priorityclasses' || operation === 'DELETE' || subresource !== '') return;
     if ((object as PriorityClass).globalDefault !== true) return;
     const other = await defaultClass(cluster);
     if (!other || (operation === 'UPDATE' && other.metadata.name === object.metadata.name)) return;
@@ -51,7 +58,27 @@ function withKeptUrgency(pod: Pod, { spec: old }: Pod): Pod {
   return { ...pod, spec: { ...pod.spec, ...kept } };
 }
 
-async function urgencyOf({ spec }: Pod, attributes: AdmissionAttributes, cluster: ClusterReader): Promise<Urgency> {
+async function withGroupPriority(attributes: AdmissionAttributes, cluster: ClusterReader): Promise<PodGroup> {
+  const group = attributes.object as PodGroup;
+  const { value, className } = await urgencyOf(group, attributes, cluster);
+  const { priority: given = value } = group.spec;
+  if (given !== value) {
+    throw admissionRejection(
+      attributes,
+      `priority set in the pod group (${given}) must match the priority computed (${value}) based on the priority class set in the spec`,
+    );
+  }
+  return {
+    ...group,
+    spec: { ...group.spec, priority: value, ...(className !== undefined && { priorityClassName: className }) },
+  };
+}
+
+async function urgencyOf(
+  { spec }: Pod | PodGroup,
+  attributes: AdmissionAttributes,
+  cluster: ClusterReader,
+): Promise<Urgency> {
   const { priorityClassName: className = '' } = spec;
   const found = className === '' ? await defaultClass(cluster) : await cluster.get(priorityClasses, className);
   if (!found && className !== '')

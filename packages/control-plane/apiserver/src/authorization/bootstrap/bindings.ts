@@ -23,6 +23,7 @@ const controllerPrefix = 'system:controller:';
 export const clusterBindings: readonly BindingRow[] = [
   { name: 'cluster-admin', subjects: [group('system:masters')] },
   { name: 'system:basic-user', subjects: [group('system:authenticated')] },
+  { name: 'system:cluster-trust-bundle-discovery', subjects: [group('system:serviceaccounts')] },
   { name: 'system:discovery', subjects: [group('system:authenticated')] },
   { name: 'system:kube-controller-manager', subjects: [manager] },
   { name: 'system:kube-dns', subjects: [account('kube-dns')] },

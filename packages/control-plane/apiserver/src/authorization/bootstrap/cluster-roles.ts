@@ -1,4 +1,4 @@
-/** The default roles of Kubernetes 1.36, for users and for components. `role-table.ts` explains the format. */
+/** The default roles of Kubernetes 1.37, for users and for components. `role-table.ts` explains the format. */
 import { roleTable } from './role-table.ts';
 
 /** The default ClusterRoles, except those of the controllers. */
@@ -30,6 +30,7 @@ system:aggregate-to-edit -> edit
   write networking.k8s.io ingresses,networkpolicies
   all coordination.k8s.io leases
   write resource.k8s.io resourceclaims,resourceclaimtemplates
+  write scheduling.k8s.io podgroups,workloads
 system:aggregate-to-view -> view
   read core configmaps,endpoints,persistentvolumeclaims,persistentvolumeclaims/status,pods,replicationcontrollers,
     replicationcontrollers/scale,serviceaccounts,services,services/status
@@ -47,6 +48,7 @@ system:aggregate-to-view -> view
   read policy poddisruptionbudgets,poddisruptionbudgets/status
   read networking.k8s.io ingresses,ingresses/status,networkpolicies
   read resource.k8s.io resourceclaims,resourceclaims/status,resourceclaimtemplates
+  read scheduling.k8s.io podgroups,podgroups/status,workloads
 system:auth-delegator
   create authentication.k8s.io tokenreviews
   create authorization.k8s.io subjectaccessreviews
@@ -65,6 +67,8 @@ system:certificates.k8s.io:kubelet-serving-approver
   approve certificates.k8s.io signers kubernetes.io/kubelet-serving
 system:certificates.k8s.io:legacy-unknown-approver
   approve certificates.k8s.io signers kubernetes.io/legacy-unknown
+system:cluster-trust-bundle-discovery
+  read certificates.k8s.io clustertrustbundles
 system:discovery
   get /api,/api/*,/apis,/apis/*,/healthz,/livez,/openapi,/openapi/*,/readyz,/version,/version/
 system:heapster
@@ -113,7 +117,10 @@ system:kube-scheduler
   update core pods/finalizers
   read resource.k8s.io resourceslices
   create,delete resource.k8s.io resourceclaims
+  read resource.k8s.io devicetaintrules
   patch,update resource.k8s.io resourceclaims/binding
+  read scheduling.k8s.io podgroups
+  patch,update scheduling.k8s.io podgroups/status
 system:kubelet-api-admin
   read core nodes
   proxy core nodes
@@ -147,7 +154,9 @@ system:node
   read node.k8s.io runtimeclasses
   get resource.k8s.io resourceclaims
   deletecollection resource.k8s.io resourceslices
+  read certificates.k8s.io clustertrustbundles
   get core serviceaccounts
+  read,create certificates.k8s.io podcertificaterequests
 system:node-bootstrapper
   read,create certificates.k8s.io certificatesigningrequests
 system:node-problem-detector

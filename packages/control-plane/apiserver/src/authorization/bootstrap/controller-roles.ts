@@ -1,4 +1,4 @@
-/** The `system:controller:…` ClusterRoles of Kubernetes 1.36. */
+/** The `system:controller:…` ClusterRoles of Kubernetes 1.37. */
 import { roleTable } from './role-table.ts';
 
 /**
@@ -53,6 +53,8 @@ device-taint-eviction-controller
   read resource.k8s.io resourceslices
   read resource.k8s.io deviceclasses
   create,patch,update core,events.k8s.io events
+  patch,update resource.k8s.io devicetaintrules/status
+  read resource.k8s.io devicetaintrules
 disruption-controller
   read apps,extensions deployments
   read apps,extensions replicasets
@@ -107,6 +109,10 @@ job-controller
   update batch jobs/finalizers
   create,delete,list,patch,watch core pods
   create,patch,update core,events.k8s.io events
+kube-apiserver-serving-clustertrustbundle-publisher
+  attest certificates.k8s.io signers kubernetes.io/kube-apiserver-serving
+  create,delete,list,update,watch certificates.k8s.io clustertrustbundles
+  create,patch,update core,events.k8s.io events
 legacy-service-account-token-cleaner
   get core configmaps kube-apiserver-legacy-service-account-token-tracking
   delete,patch core secrets
@@ -134,6 +140,11 @@ pod-garbage-collector
   delete,list,watch core pods
   read core nodes
   patch core pods/status
+podcertificaterequestcleaner
+  read,delete certificates.k8s.io podcertificaterequests
+podgroup-protection-controller
+  read,update scheduling.k8s.io podgroups
+  read core pods
 pv-protection-controller
   read,update core persistentvolumes
   create,patch,update core,events.k8s.io events
@@ -204,6 +215,11 @@ statefulset-controller
   delete,update core persistentvolumeclaims
   update core pods/finalizers
   create,patch,update core,events.k8s.io events
+storage-version-migrator-controller
+  list,patch * *
+  get apiextensions.k8s.io customresourcedefinitions
+  patch apiextensions.k8s.io customresourcedefinitions/status
+  update storagemigration.k8s.io storageversionmigrations/status
 ttl-after-finished-controller
   read,delete batch jobs
   create,patch,update core,events.k8s.io events
