@@ -11,7 +11,7 @@ TSC := node_modules/.bin/tsc -b
 unexport CDPATH
 
 .DEFAULT_GOAL := help
-.PHONY: help up down build check test test-all test-long tools mutation sim chaos chaos-cluster differential bench docs release clean
+.PHONY: help up down build check test test-all test-long tools mutation sim chaos chaos-cluster conformance differential bench docs release clean
 # These are steps of the targets above.
 .PHONY: generated runnable testable bundle other-nodes earlier-builds prepare
 
@@ -187,9 +187,14 @@ chaos: build ## kill, pause and partition real store members under load (MINUTES
 chaos-cluster: build ## inject faults into a cluster of five machines (ROUNDS=23 SEED=1 RUNTIME=containerd)
 	node dist-test/chaos/cluster/main.js
 
-# The differential tests need root, and the programs that `make tools` installs. docs/internals/conformance.md describes
-# their other variables.
+# docs/internals/conformance.md describes the other variables of these two targets. Both need root and Go, and first
+# build Kubernetes from its Go module.
+conformance: runnable testable ## run Kubernetes' own e2e tests (TARGET=local|user|machines SUITE=conformance|other FOCUS=REGEXP PROCS=8)
+	node dist-tools/programs/build.js upstream add-ons debian-e2e-images
+	node dist-test/conformance/kubernetes/official/main.js
+
 differential: build ## compare Flotilla with the real Kubernetes and Docker (REQUESTS=10000 HISTORIES=110 LIFE_CYCLES=100 COMPOSE_HISTORIES=200 SEED=1)
+	node dist-tools/programs/build.js kubernetes upstream
 	node dist-test/differential/requests/main.js
 	SEED=$(or $(SEED),$$(shuf -i 2-999999 -n 1)) SIZE=full TAP_TIMEOUT=0 node dist-test/differential/histories/histories.long.test.js
 	SEED=$(or $(SEED),$$(shuf -i 2-999999 -n 1)) SIZE=full TAP_TIMEOUT=0 node dist-test/differential/life-cycles/life-cycles.long.test.js

@@ -19,17 +19,18 @@ run() {
     store-stalls) ## how long large requests block the event loop of a member
       node bench/dist/store/long-turns.js --node "$NODE24" ;;
     kubernetes) ## a whole control plane beside Kubernetes (ROWS=rollout NODES=24)
-      install kubernetes etcd
+      install kubernetes upstream etcd
       "$NODE24" bench/dist/kubernetes/main.js ;;
     api) ## the API server beside kube-apiserver
-      install kubernetes etcd
+      install kubernetes upstream etcd
       "$NODE24" bench/dist/api/main.js ;;
     api-stalls) ## how long the most expensive requests block the API server's event loop
       "$NODE24" bench/dist/api/longest-turn.js ;;
     shapes) ## generated requests that try to stop the store and the API server; needs root (SEED=1 COUNT=20 SIDES=flotilla)
-      install kubernetes etcd
+      install kubernetes upstream etcd
       "$NODE24" bench/dist/shapes/main.js ;;
     scheduler) ## the workloads of Kubernetes' scheduler benchmark (ROWS=SchedulingBasic SCALE=0.1)
+      install upstream
       "$NODE24" bench/dist/scheduler/main.js $ROWS ;;
     capacity) ## right-sizing and reclamation on Google's usage trace (TRACE=FILE)
       node bench/dist/capacity/main.js "$TRACE" ;;

@@ -1,7 +1,7 @@
 /**
  * Lists and locates the third-party programs and client libraries that tests need. Each is stored in the user's cache
  * directory, under a name that includes a hash of its sources. Clones of the repository therefore share them, and a
- * change to the sources causes a new build. All Go programs except containerd and cert-manager come from a single Go
+ * change to the sources causes a new build. All Go programs except containerd, cert-manager and Kubernetes' own come from a single Go
  * module, so that their shared dependencies are compiled once.
  *
  * `make tools` installs the tools that need no Go or Java build. `make test-long` builds whatever its test files need.
@@ -39,6 +39,7 @@ export const libraryManifests = {
   containerd: 'containerd/packages.txt',
   'debian-booted': 'debian/booted.json',
   'debian-docker': 'debian/docker.txt',
+  'debian-e2e-images': 'debian/e2e-images.json',
   'debian-kernel-amd64': 'debian/kernel-amd64.json',
   'debian-nfs': 'debian/nfs.json',
   'debian-qemu': 'debian/qemu.json',
@@ -56,6 +57,7 @@ export const libraryManifests = {
   redis: 'redis/environment.yml',
   runc: 'runc/environment.yml',
   tilt: 'tilt/environment.yml',
+  upstream: 'upstream/go.mod',
   'python-grpc': '../../examples/grpc/requirements.txt',
   'python-kubernetes': 'python/requirements.txt',
   'java-fabric8': 'java/pom.xml',
@@ -125,8 +127,15 @@ export function programPath(tool: Tool): string {
   return join(programsDirectory, `${tool}-${hash.digest('hex').slice(0, 16)}`);
 }
 
-/** Returns the path of a Kubernetes program from conda-forge, such as `kubectl`, `helm` or `kube-apiserver`. */
-export const kubernetesProgram = (name: string): string => join(programPath('kubernetes'), 'bin', name);
+/** Returns the path of a program that is built from Kubernetes' Go module, such as `e2e.test`, `kubectl` or `agnhost`. */
+export const upstreamProgram = (name: string): string => join(programPath('upstream'), 'bin', name);
+
+/** Returns the directory of the real Kubernetes: the build from its Go module if there is one, or else conda-forge's older release. */
+export const kubernetesDirectory = (): string => programPath(skipWithout('upstream') ? 'kubernetes' : 'upstream');
+
+/** Returns the path of `helm`, or of a program of {@link kubernetesDirectory}, such as `kubectl` or `kube-apiserver`. */
+export const kubernetesProgram = (name: string): string =>
+  join(name === 'helm' ? programPath('kubernetes') : kubernetesDirectory(), 'bin', name);
 
 /** Returns the path of an add-on program: `coredns`, `traefik` or `prometheus`. */
 export const addOnProgram = (name: string): string => join(programPath('add-ons'), 'bin', name);

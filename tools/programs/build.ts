@@ -63,6 +63,33 @@ function installCertManager(manifest: string, directory: string): void {
   for (const name of readdirSync(definitions)) copyFileSync(join(definitions, name), join(directory, 'crds', name));
 }
 
+/** The files below `test/images/` in Kubernetes' source that the stand-ins for its test images need. */
+const imageFiles = [
+  'agnhost/porter/localhost.crt',
+  'agnhost/porter/localhost.key',
+  'kitten/html/data.json',
+  'nautilus/html/data.json',
+];
+
+/** Builds Kubernetes' e2e test program, its components and the programs of its test images, all static and optimized. */
+function installUpstream(manifest: string, directory: string): void {
+  const go = ['CGO_ENABLED=0', 'go', '-C', join(toolSources, dirname(manifest))];
+  const download = execFileSync('env', [...go, 'mod', 'download', '-json', 'k8s.io/kubernetes'], { encoding: 'utf8' });
+  const { Dir: source, Version: gitVersion } = JSON.parse(download) as { Dir: string; Version: string };
+  const [gitMajor, gitMinor] = gitVersion.slice(1).split('.');
+  const version = Object.entries({ gitVersion, gitMajor, gitMinor }).map(
+    ([name, value]) => `-X k8s.io/component-base/version.${name}=${value}`,
+  );
+  const flags = ['-gcflags=all=-dwarf=false', `-ldflags=-s -w ${version.join(' ')}`];
+  run('env', [...go, 'build', ...flags, '-o', `${directory}/bin/`, 'tool']);
+  run('env', [...go, 'test', ...flags, '-c', '-vet=off', '-o', `${directory}/bin/`, 'k8s.io/kubernetes/test/e2e']);
+  run('cc', ['-Os', '-static', '-s', '-o', `${directory}/bin/pause`, join(source, 'build/pause/linux/pause.c')]);
+  for (const name of imageFiles) {
+    mkdirSync(dirname(join(directory, 'images', name)), { recursive: true });
+    copyFileSync(join(source, 'test/images', name), join(directory, 'images', name));
+  }
+}
+
 /**
  * Installs a conda environment into `directory` with micromamba. It is relocated to `finalPath`, because some programs
  * have the path of their libraries compiled in.
@@ -118,6 +145,7 @@ const install: Readonly<Record<Library, (manifest: string, directory: string, fi
   containerd: installContainerd,
   'debian-booted': createDebianRoot,
   'debian-docker': unpackDebianPackages,
+  'debian-e2e-images': createDebianRoot,
   'debian-kernel-amd64': createDebianRoot,
   'debian-nfs': createDebianRoot,
   'debian-qemu': createDebianRoot,
@@ -134,6 +162,7 @@ const install: Readonly<Record<Library, (manifest: string, directory: string, fi
   redis: createEnvironment,
   runc: createEnvironment,
   tilt: createEnvironment,
+  upstream: installUpstream,
   'python-grpc': installPythonPackages,
   'python-kubernetes': installPythonPackages,
   'java-fabric8': (manifest, directory) => {
@@ -153,7 +182,7 @@ function installerOf(tool: Tool): readonly [program: string, source: string] {
   if (tool.startsWith('debian-')) return ['mmdebstrap', 'on Debian: apt install mmdebstrap'];
   if (tool.startsWith('python-')) return ['pip3', 'on Debian: apt install python3-pip'];
   if (tool === 'java-fabric8') return ['mvn', 'on Debian: apt install default-jdk-headless maven'];
-  return isLibrary(tool) && tool !== 'containerd' && tool !== 'cert-manager'
+  return isLibrary(tool) && !['containerd', 'cert-manager', 'upstream'].includes(tool)
     ? ['npm', 'it comes with Node']
     : ['go', 'see https://go.dev/doc/install'];
 }

@@ -1,6 +1,6 @@
 /** Runs life cycles on the real kubelet, unless their traces are cached. */
 import { readFileSync } from 'node:fs';
-import { programPath } from '../../support/programs.ts';
+import { kubernetesDirectory } from '../../support/programs.ts';
 import { readOrRecord } from '../oracle-cache.ts';
 import { type LifeCycle, toPodSpec } from './life-cycle.ts';
 import { type Testbed, actorSource } from './nodes.ts';
@@ -15,7 +15,7 @@ export type Oracle = (
 ) => Promise<ReadonlyMap<LifeCycle, Trace>>;
 
 export function openOracle(testbed: Testbed, directory: string): Oracle {
-  const programs = [programPath('kubernetes'), readFileSync(actorSource, 'utf8')];
+  const programs = [kubernetesDirectory(), readFileSync(actorSource, 'utf8')];
   return (lifeCycles, run) =>
     readOrRecord<LifeCycle, Trace>(lifeCycles, {
       directory,

@@ -9,7 +9,7 @@ import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import type { BootedHost } from '../../support/hosts/booted-host.ts';
 import { busyboxImage } from '../../support/hosts/containers.ts';
 import { type Hosts, bootedHostsMissing, openHosts } from '../../support/hosts/hosts.ts';
-import { programPath, skipWithout } from '../../support/programs.ts';
+import { kubernetesDirectory, skipWithout } from '../../support/programs.ts';
 import { missingTools } from '../../support/tools.ts';
 import { eventually, stateDirectory } from './machines.ts';
 import { type Kubectl, kubectlOn, loadBalancer, namespace, podsOn } from './web-workload.ts';
@@ -82,7 +82,7 @@ const workload = [
 async function bootMachines(t: Test, names: readonly [keyof typeof firewalls, keyof typeof firewalls]): Promise<Bench> {
   const hosts = await openHosts(t);
   const archive = await hosts.busyboxArchive();
-  const shared = [archive, programPath('kubernetes')];
+  const shared = [archive, kubernetesDirectory()];
   const [a, b] = await Promise.all([hosts.boot('a', { shared }), hosts.boot('b', { shared, containerd: true })]);
   await b.sh('ctr --namespace k8s.io images import "$1"', archive);
   const machines = [
