@@ -15,6 +15,7 @@ import { writeFiles } from '@flotilla/oci/test/support/build-files';
 import t from 'tap';
 import { missingTools } from '../../support/tools.ts';
 import { aptProject } from './apt.ts';
+import { expectedOwners, ownersDockerfile } from './owners.ts';
 import { openBuilder } from './projects.ts';
 
 await t.test(
@@ -56,7 +57,8 @@ ip -o link >/links
 EOF`,
       });
       t.match(files.get('/status')?.text, /^CapEff:\s00000000a80425fb\nSeccomp:\s2\n$/);
-      t.equal(files.get('/identity')?.text, '1 build\n');
+      // Without other users, PID 1 is the process that emulates them.
+      t.equal(files.get('/identity')?.text, `${hasOtherUsers ? 1 : 2} build\n`);
       t.match(files.get('/seen')?.text, /^PATH=/m);
       t.notMatch(files.get('/seen')?.text, 'CANARY');
       t.equal(files.get('/allowed'), undefined);
@@ -112,7 +114,7 @@ RUN --mount=type=secret,id=token,uid=101 --mount=type=secret,id=token,env=TOKEN 
     await t.test(
       'RUN preserves file owners and removals in its layer, and keeps cache mounts out of the image',
       async (t) => {
-        const { files, output } = await build(
+        const { files } = await build(
           {
             file: 'text',
             Dockerfile: `FROM base AS first
@@ -128,20 +130,31 @@ COPY --from=first /private /copied`,
           { network: 'none' },
         );
         const kinds = ['/copied', '/given', '/home/web', '/home/web/own'].map((path) => files.get(path)?.kind);
-        const given = hasOtherUsers ? 'file 644 5:6' : 'file 644 0:0';
-        t.strictSame(kinds, ['file 600 7:8', given, 'directory 750 101:102', 'file 644 101:102']);
+        t.strictSame(kinds, ['file 600 7:8', 'file 644 5:6', 'directory 750 101:102', 'file 644 101:102']);
         t.equal(files.get('/home/web/own')?.text, 'kept\n');
         for (const path of ['/var/old/a', '/bin/nc', '/bin/dd', '/var/cache']) t.notOk(files.has(path), path);
-        t.equal(/WARNING: RUN has only one user id/.test(output), !hasOtherUsers);
       },
     );
+
+    await t.test('RUN gives files the same owners with and without subordinate ids', async (t) => {
+      const { files } = await build({ file: 'text', Dockerfile: ownersDockerfile }, { network: 'none' });
+      const owners = Object.keys(expectedOwners).map((path) => [
+        path,
+        /\d+:\d+/.exec(files.get(path)?.kind ?? '')?.[0],
+      ]);
+      t.strictSame(Object.fromEntries(owners), expectedOwners);
+      t.strictSame(
+        [files.get('/o/seen')?.text, files.get('/o/open/id')?.text, files.get('/o/setuid')?.kind],
+        ['7:8\n5:6\n0:0\n', '101\n', 'file 755 5:0'],
+      );
+    });
 
     await t.test(
       'RUN can install a package with apt-get',
       { skip: fullSizeOnly.skip || missingTools('apt-get') },
       async (t) => {
         const { files } = await build(aptProject(), { network: 'none' });
-        t.equal(files.get('/opt/hello')?.kind, hasOtherUsers ? 'file 644 101:50' : 'file 644 0:0');
+        t.equal(files.get('/opt/hello')?.kind, 'file 644 101:50');
       },
     );
 

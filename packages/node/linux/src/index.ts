@@ -121,6 +121,7 @@ export {
   isRootOfMachine,
   hasUserNamespaces,
   unshareCommand,
+  ownerAttribute,
   subordinateIdsRemedy,
   usermodCommand,
   userName,

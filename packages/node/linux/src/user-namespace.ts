@@ -187,3 +187,6 @@ export function userName(): string {
     return String(process.getuid?.());
   }
 }
+
+/** The extended attribute that holds a file's owner, as `UID:GID`, in a build whose user namespace maps only one id. */
+export const ownerAttribute = 'user.flotilla.owner';

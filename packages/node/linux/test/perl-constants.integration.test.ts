@@ -5,7 +5,7 @@ import t from 'tap';
 import { linuxConstants } from '../dist/perl/constants.js';
 
 const headers =
-  `errno fcntl limits sched signal stddef net/if net/if_arp netinet/in sys/ioctl sys/mount sys/stat sys/statfs
+  `elf errno fcntl limits sched signal stddef stdio sys/ptrace net/if net/if_arp netinet/in sys/ioctl sys/mount sys/stat sys/statfs
   sys/statvfs sys/syscall sys/wait linux/capability linux/filter linux/if_ether linux/kcmp linux/keyctl linux/magic linux/mount
   linux/openat2 linux/posix_acl linux/prctl linux/rtnetlink linux/seccomp linux/securebits linux/netfilter/nf_tables
   linux/netfilter/nfnetlink_conntrack linux/netfilter/nfnetlink_log`.split(/\s+/);
@@ -15,6 +15,8 @@ const expressions: Readonly<Record<string, string>> = {
   NULL_DEVICE: '1 << 8 | 3',
   SIZEOF_STATFS: 'sizeof(struct statfs)',
   OFFSETOF_STATFS_FLAGS: 'offsetof(struct statfs, f_flags)',
+  __O_TMPFILE: 'O_TMPFILE & ~O_DIRECTORY',
+  OFFSETOF_STATX_UID: 'offsetof(struct statx, stx_uid)',
   SIZEOF_SOCK_FILTER: 'sizeof(struct sock_filter)',
   KERNEL_SIGACTION_BYTES: '3 * sizeof(long) + _NSIG / 8',
   KERNEL_SIGSET_BYTES: '_NSIG / 8',

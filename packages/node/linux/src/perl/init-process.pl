@@ -6,7 +6,7 @@
 # untrusted image until execve.
 my (%syscall_numbers, $report, $has_start_gate);
 
-sub define_syscalls { %syscall_numbers = @_ }
+sub define_syscalls { %syscall_numbers = (%syscall_numbers, @_) }
 sub syscall_number { $syscall_numbers{ $_[0] } + 0 }
 
 # Makes a system call by name, and returns true on success. Perl passes a string as a pointer, so callers must add `+ 0`

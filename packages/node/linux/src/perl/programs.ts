@@ -23,9 +23,10 @@ const scripts = {
   'init-terminal': readScript(new URL('./init-terminal.pl', import.meta.url)),
   'init-users': readScript(new URL('./init-users.pl', import.meta.url)),
   'init-process': readScript(new URL('./init-process.pl', import.meta.url)),
-  // `init-docker` uses a variable of `init-process`, so it must follow that script. Its subroutines are still available,
+  // The next two use a variable of `init-process`, so they must follow that script. Their subroutines are still available,
   // because Perl compiles them all before it runs the first step.
   'init-docker': readScript(new URL('./init-docker.pl', import.meta.url)),
+  'init-emulation': readScript(new URL('./init-emulation.pl', import.meta.url)),
 };
 
 /** Each script is a whole program, except that the other `init-…` scripts add steps to `init-process`. */

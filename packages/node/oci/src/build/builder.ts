@@ -2,7 +2,6 @@
 import { statSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { type Clock, OperatingError, endAll } from '@flotilla/base';
-import { subordinateIdsRemedy } from '@flotilla/linux';
 import { formatImageName, parseTag } from '../format/image-name.ts';
 import { sha256Digest } from '../format/manifest.ts';
 import { type ImageLibrary, platform } from '../image-library.ts';
@@ -90,8 +89,11 @@ export async function build(request: BuildRequest, options: BuildOptions): Promi
   let runner: StepRunner | undefined;
   const sandbox = memoize(async () => {
     runner = await options.openRunner();
-    if (!runner.users.hasOtherUsers) report(`WARNING: ${oneUserWarning}; for exact owners, ${subordinateIdsRemedy()}`);
-    return { runner, unpacker: createUnpacker({ store: library.store, users: runner.users, clock }) };
+    const { users } = runner;
+    return {
+      runner,
+      unpacker: createUnpacker({ store: library.store, users, recordsOwners: !users.hasOtherUsers, clock }),
+    };
   });
   try {
     const stage = await buildStage(target, {
@@ -131,9 +133,6 @@ export async function build(request: BuildRequest, options: BuildOptions): Promi
     await endAll([() => runner?.close(), () => cache.close()]);
   }
 }
-
-const oneUserWarning =
-  'RUN has only one user id, so chown and su in it have no effect, and new files belong to its USER';
 
 function failure(message: string, cause?: unknown): OperatingError {
   return new OperatingError('BUILD_FAILED', message, { cause });

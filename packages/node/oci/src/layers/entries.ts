@@ -10,6 +10,7 @@
 import { posix } from 'node:path';
 import { unusableImageError } from '../format/manifest.ts';
 import type { PathList } from './path-list.ts';
+import { withOwnerRecord } from './recorded-owners.ts';
 import {
   type FileMetadata,
   type MapOwner,
@@ -57,6 +58,8 @@ export interface TranslationOptions {
    * unchanged.
    */
   readonly mapOwner?: MapOwner | undefined;
+  /** Whether files and directories get their owner as an extended attribute (`recorded-owners.ts`). Default: false. */
+  readonly recordsOwners?: boolean;
 }
 
 /**
@@ -116,7 +119,7 @@ function pathCounter(below: readonly LayerEntries[]): CountPath {
 
 export function translateLayer(
   tar: AsyncIterable<TarEntry>,
-  { below, files, keepsDevices, skipped, mapOwner }: TranslationOptions,
+  { below, files, keepsDevices, skipped, mapOwner, recordsOwners = false }: TranslationOptions,
 ): LayerTranslation {
   const layer: Layer = { directories: new Map(), files, tree: new Set(['']), removed: [], opaque: new Set() };
   const whiteouts: string[] = [];
@@ -124,7 +127,11 @@ export function translateLayer(
   const skippedDevices = new Set<string>();
   const replacements = new Map<string, number>();
   const count = pathCounter(below);
-  const format = (header: TarHeader): Buffer => formatHeader(mapOwner ? withOwner(header, mapOwner) : header);
+  const format = (header: TarHeader): Buffer => {
+    if (!recordsOwners) return formatHeader(mapOwner ? withOwner(header, mapOwner) : header);
+    const records = withOwnerRecord(header.records, { ...readFileMetadata(header), type: header.type });
+    return formatHeader({ ...header, records });
+  };
 
   const addToTree = (directory: string): void => {
     for (let at = directory; !layer.tree.has(at); at = parentOf(at)) {

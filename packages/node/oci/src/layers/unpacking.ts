@@ -66,11 +66,13 @@ export interface UnpackerOptions {
    * other containers share.
    */
   readonly keptIds?: KeptIds;
+  /** If true, a separate copy of the layers is unpacked, which records owners (`recorded-owners.ts`). Default: false. */
+  readonly recordsOwners?: boolean;
   readonly clock: Clock;
 }
 
-export function createUnpacker({ store, users, keptIds, clock }: UnpackerOptions): Unpacker {
-  const copy = keptIds ? `${users.id}_kept-${keptIds.group.own}` : users.id;
+export function createUnpacker({ store, users, keptIds, recordsOwners = false, clock }: UnpackerOptions): Unpacker {
+  const copy = keptIds ? `${users.id}_kept-${keptIds.group.own}` : `${users.id}${recordsOwners ? '_owners' : ''}`;
   const pathOf = (chain: string): string => store.layerPath(copy, chain);
   const mapOwner: MapOwner | undefined =
     keptIds && (({ uid, gid }) => ({ uid: toClusterId(uid, keptIds.user), gid: toClusterId(gid, keptIds.group) }));
@@ -91,7 +93,15 @@ export function createUnpacker({ store, users, keptIds, clock }: UnpackerOptions
     const blob = store.blobPath(digest);
     const below = image.chains.slice(0, index).reverse().map(pathOf);
     try {
-      await unpackLayer({ blob, diffId: image.config.diffIds[index] ?? '', path, below, users, mapOwner });
+      await unpackLayer({
+        blob,
+        diffId: image.config.diffIds[index] ?? '',
+        path,
+        below,
+        users,
+        mapOwner,
+        recordsOwners,
+      });
     } catch (error) {
       if (existsSync(blob) && (await digestOfFile(blob)) === digest) throw error;
       // The blob itself is damaged. Removing it makes the image count as absent, so the kubelet pulls it again.
@@ -174,6 +184,7 @@ interface LayerOnDisk {
   readonly below: readonly string[];
   readonly users: UserNamespace;
   readonly mapOwner: MapOwner | undefined;
+  readonly recordsOwners: boolean;
 }
 
 async function unpackLayer(layer: LayerOnDisk): Promise<void> {
@@ -199,7 +210,7 @@ async function unpackLayer(layer: LayerOnDisk): Promise<void> {
  * layer replaces some of its own entries, `tar` fails, and the layer is unpacked again without the replaced entries.
  */
 async function unpackInto(draft: string, layer: LayerOnDisk, skipped: Replacements): Promise<boolean> {
-  const { blob, diffId, below, users, mapOwner } = layer;
+  const { blob, diffId, below, users, mapOwner, recordsOwners } = layer;
   const target = join(draft, filesName);
   mkdirSync(target, { mode: 0o755 });
   const hash = createHash('sha256');
@@ -229,6 +240,7 @@ async function unpackInto(draft: string, layer: LayerOnDisk, skipped: Replacemen
       keepsDevices: users.id === 'machine',
       skipped,
       mapOwner,
+      recordsOwners,
     };
     const { archive, directories, whiteouts, replacements } = translateLayer(readTar(chunks), options);
     const { canOverlay, failure } = await untar(archive, { target, users });

@@ -1,5 +1,6 @@
 /** Tests RUN with a fake sandbox: what is passed to a step, and how the overlay's upper directory becomes a layer. */
 import { until } from '@flotilla/base/test/support/until';
+import { ownerAttribute } from '@flotilla/linux';
 import { onOwnMachine, sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -42,10 +43,7 @@ t.test("a RUN step gets the stage's layers, user, working directory and variable
   ]);
   t.strictSame(Object.fromEntries(steps[0]?.environment ?? []), environment);
   t.strictSame([runners, layers.length, existsSync(steps[0]?.directory ?? '')], [['opened', 'closed'], 2, false]);
-  t.match(
-    output,
-    /WARNING: RUN has only one user id, .*; for exact owners, install the package uidmap.*\n#3 0.000 printed\n/,
-  );
+  t.match(output, /^#3 0.000 printed$/m);
   const plain = await run('RUN a', { network: 'none' });
   t.strictSame([plain.hasNetwork, plain.workingDirectory, plain.user.uid], [false, '/', 0]);
 });
@@ -231,7 +229,8 @@ t.test(
 );
 
 async function listChanges(lines: string, script: string, users = ownUser): Promise<readonly string[]> {
-  const onRun = (_: RunStep, upper: string) => void sh(`cd '${upper}'; umask 022; ${script}`);
+  const onRun = ({ ownerList }: RunStep, upper: string) =>
+    void sh(`OWNER_LIST='${ownerList}'; cd '${upper}'; umask 022; ${script}`);
   const { layers } = await build({ Dockerfile: `FROM base\n${lines}` }, { noCache: true, onRun, users });
   const listed: string[] = [];
   for await (const { path, type, uid, gid, link, records } of listArchive(layers.at(-1) ?? ''))
@@ -248,7 +247,9 @@ t.test(
   options,
   async (t) => {
     const script = `mkdir old usr new; mknod gone c 0 0; ln gone usr/lib; echo text > old/file; ln old/file old/hard; ln -s ./old/ link
-    ${['old', 'new'].map((path) => setAttribute(path, 'user.overlay.opaque', 'y')).join('; ')}; ${setAttribute('new', 'user.note', 'n')}`;
+    ${['old', 'new'].map((path) => setAttribute(path, 'user.overlay.opaque', 'y')).join('; ')}; ${setAttribute('new', 'user.note', 'n')}
+    ${setAttribute('new', ownerAttribute, '101:102')}; ${setAttribute('old/file', ownerAttribute, '7:8')}
+    printf '%s\\0' /link 101:102 >>"$OWNER_LIST"`;
     t.strictSame(await listChanges('USER web\nRUN a', script), [
       '.wh.gone 0 0:0',
       'link 2 101:102 ./old/',
@@ -256,7 +257,7 @@ t.test(
       'old 5 0:0',
       'old/.wh..wh..opq 0 0:0',
       'old/file 0 7:8',
-      'old/hard 1 101:102 old/file',
+      'old/hard 1 7:8 old/file',
       'usr 5 0:0',
       'usr/.wh.lib 0 0:0',
     ]);

@@ -19,6 +19,7 @@ import { spawnPiped } from '../stdio/piped-command.ts';
 import { PipePool } from '../stdio/pipes.ts';
 import { firstProgram } from './container/container-program.ts';
 import { keepImage, overlayUpperDirectory } from './container/image-root.ts';
+import { ownerListPath } from './init/process-steps.ts';
 import { type PodLink, addPodLink, openNodeNetwork } from './pod/pod-network.ts';
 
 export interface StepRunnerOptions extends Pick<PodLink, 'address' | 'router'> {
@@ -35,19 +36,6 @@ const hostname = 'build';
 const lineMaxLength = 16 << 10;
 /** The names of the build's two network namespaces, for steps with and without network access. */
 const networks = { online: 'online', offline: 'offline' };
-
-/**
- * An apt configuration that keeps apt running as root. By default apt verifies that it has switched to the user `_apt`,
- * which is impossible with only one mapped uid. The file is mounted in /dev so that it ends up in no image layer.
- */
-const aptConfig: StepMount = {
-  type: 'file',
-  target: '/dev/apt.conf',
-  bytes: Buffer.from('APT::Sandbox::User "root";\n'),
-  mode: 0o444,
-  uid: 0,
-  gid: 0,
-};
 
 export function createStepRunner({ namespaces, address, router, connect }: StepRunnerOptions): StepRunner {
   const users = userNamespaceOf(namespaces.identity);
@@ -95,13 +83,10 @@ export function createStepRunner({ namespaces, address, router, connect }: StepR
     if (hasOtherUsers) users.checkIds([user.uid, user.gid, ...user.groups]);
     const dns = await openNetwork(hasNetwork);
     const mounts = [writeHosts(directory, hasNetwork ? address : '127.0.1.1')];
-    for (const mount of [...(hasOtherUsers ? [] : [aptConfig]), ...step.mounts])
-      mounts.push(await provide(mount, `/run/${id}-${mounts.length}`));
-    const environment = new Map([
-      ...(hasOtherUsers ? [] : [['APT_CONFIG', aptConfig.target] as const]),
-      ...step.environment,
-    ]);
-    const config = containerConfig({ ...step, environment }, mounts);
+    if (step.ownerList !== undefined)
+      mounts.push({ container_path: ownerListPath, host_path: step.ownerList, readonly: false });
+    for (const mount of step.mounts) mounts.push(await provide(mount, `/run/${id}-${mounts.length}`));
+    const config = containerConfig(step, mounts);
     const pod = {
       id,
       createdAtMs: 0,

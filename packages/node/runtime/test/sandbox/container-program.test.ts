@@ -136,13 +136,15 @@ t.test(
       ],
       [{ ...alone, config: secured(runAs(7, 0)) }, ['map_user 7 0', filter, bound, set]],
       [{ ...alone, config: secured(runAs(0, 8)) }, ['map_user 0 8', filter, bound, set]],
-      [{ ...alone, isBuildStep: true }, [filter, filter, bound, set]],
+      [{ ...alone, isBuildStep: true }, [filter, bound, set, 'define_syscalls', 'continue_with_emulated_owners']],
     ];
     for (const [settings, expected] of cases) {
       const { steps } = start(t, settings);
       const last = steps
         .slice(steps.indexOf('start_session') + 1, -1)
-        .map((step) => step.replace(/^load_filter [0-9a-f]+$/, filter));
+        .map((step) =>
+          step.replace(/^load_filter [0-9a-f]+$/, filter).replace(/^(define_\w+|continue_with\w+) .*/s, '$1'),
+        );
       t.strictSame(last, expected, JSON.stringify(settings));
     }
     t.strictSame(start(t, { config: { linux: { resources: { oom_score_adj: 0 } } } }).having(/oom/), [

@@ -330,6 +330,7 @@ async function openRunner(t: Test) {
   const directories = [1, 2, 3, 4, 5].map(() => directoryWith(t));
   const links = ['bin', 'sbin', 'lib', 'lib64'].filter((name) => existsSync(`/usr/${name}`));
   for (const name of links) symlinkSync(`usr/${name}`, join(layer, name));
+  const ownerList = join(directoryWith(t, { owners: '' }), 'owners');
   const state = { connections: 0 };
   const connect = async () => (state.connections++, { servers: ['10.0.2.3'], searches: [], options: [] });
   const runner = createStepRunner({
@@ -349,6 +350,7 @@ async function openRunner(t: Test) {
       user: { uid: 0, gid: 0, groups: [] } as unknown as RunStep['user'],
       workingDirectory: '/src',
       mounts: [{ type: 'bind', source: '/usr', target: '/usr', isReadOnly: true }, ...mounts],
+      ownerList: runner.users.hasOtherUsers ? undefined : ownerList,
       hasNetwork: false,
       log: (line) => lines.push(line),
       signal: new AbortController().signal,
@@ -358,6 +360,21 @@ async function openRunner(t: Test) {
   };
   return { run, state, hasOtherUsers: runner.users.hasOtherUsers };
 }
+
+t.test(
+  'a RUN step can switch users, and its threads and signals work, with or without subordinate ids',
+  whereAllowed,
+  async (t) => {
+    const { run } = await openRunner(t);
+    const script = `set -e; mkdir -m 777 open; cd open; seq 300000 >numbers
+    setpriv --reuid 5 --regid 6 --groups 9 sh -c 'id -u; id -G; sort --parallel=2 -o sorted numbers; setpriv --reuid 0 true 2>&- || echo refused'
+    cp -a sorted copy; install -o 7 -g 8 sorted installed; sed -i 1d installed; stat -c %u:%g copy installed
+    for i in $(seq 200); do true | true & test -e copy; done; wait
+    sleep 100 & kill -STOP $!; until grep -q '^State:.[Tt]' /proc/$!/status; do :; done; kill $!; kill -CONT $!; wait $! 2>&- || echo $?`;
+    const { exitCode, lines } = await run(script);
+    t.strictSame([exitCode, lines], [0, ['5', '6 9', 'refused', '5:6', '7:8', '143']]);
+  },
+);
 
 t.test(
   'a RUN step of an image build runs with the requested mounts and network, and writes its file changes to the overlayfs upper directory',
@@ -371,17 +388,10 @@ t.test(
       { type: 'tmpfs', target: '/large', size: undefined },
     ] as const;
     const report = 'tail -n 1 /etc/hosts; cat /etc/resolv.conf; ip -4 -o address | grep -o "inet [0-9.]*"';
-    const script = `echo "$COLOUR $(pwd) $(uname -n) $APT_CONFIG"; cat /secret; stat -c "%a %u %g" /secret /etc/hosts; touch /secret 2>/dev/null || echo refused
+    const script = `echo "$COLOUR $(pwd) $(uname -n)"; cat /secret; stat -c "%a %u %g" /secret /etc/hosts; touch /secret 2>/dev/null || echo refused
     touch /small/x /etc/hosts && df --output=size /small | tail -n 1 | tr -d " "; ${report}; echo made > file; exit 3`;
     const offline = await run(script, { mounts });
-    const first = [
-      `blue /src build ${hasOtherUsers ? '' : '/dev/apt.conf'}`,
-      'word',
-      `640 ${uid} ${gid}`,
-      '644 0 0',
-      'refused',
-      '1024',
-    ];
+    const first = ['blue /src build', 'word', `640 ${uid} ${gid}`, '644 0 0', 'refused', '1024'];
     t.strictSame(
       [offline.exitCode, offline.lines, state.connections],
       [3, [...first, '127.0.1.1\tbuild', 'inet 127.0.0.1'], 0],

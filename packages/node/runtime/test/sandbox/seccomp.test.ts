@@ -13,6 +13,7 @@ import { containerConfig } from '../support/runtime-bench.ts';
 const [x64, ia32, arm64, arm] = [0xc000_003e, 0x4000_0003, 0xc000_00b7, 0x4000_0028];
 const verdicts = new Map([
   [0x7fff_0000, 'allow'],
+  [0x7ff0_0000, 'trace'],
   [0x5_0000, 'pretend'],
   [0x5_0001, 'EPERM'],
   [0x5_0026, 'ENOSYS'],
@@ -26,6 +27,8 @@ function decide(
     [0, syscall],
     [4, architecture],
     [16, argument],
+    [24, argument],
+    [32, argument],
   ]);
   let word = NaN;
   for (let at = 0; ; at += 8) {
@@ -140,7 +143,13 @@ t.test(
       [[x64, 0], 'ENOSYS'],
     ] as const;
     for (const [call, verdict] of cases) t.equal(decide(defaultFilter([]), call), verdict, call.join());
-    t.strictSame(numbersWith('pretend', ownerFilter(), arm64), [54, 55, 143, 144, 145, 146, 147, 149, 151, 152, 159]);
+    t.strictSame(
+      numbersWith('trace', ownerFilter(), arm64),
+      [
+        5, 6, 7, 14, 15, 16, 33, 34, 36, 37, 38, 54, 55, 79, 80, 143, 144, 145, 146, 147, 148, 149, 150, 151, 152, 158,
+        159, 167, 174, 175, 176, 177, 276, 291, 437,
+      ],
+    );
     t.intercept(process, 'arch', { value: 'riscv64' });
     t.strictSame(abisOfMachine(), []);
     t.throws(() => nativeAbi(), { message: 'supported architecture' });
@@ -148,10 +157,25 @@ t.test(
 );
 
 t.test(
-  'ownerFilter makes system calls such as chown and setuid succeed without effect, and allows all other system calls',
+  'ownerFilter traces the calls that concern owners, but no open that creates nothing, and allows all other calls',
   async (t) => {
-    t.strictSame(numbersWith('pretend', ownerFilter()), [92, 93, 94, 105, 106, 113, 114, 116, 117, 119, 122, 123, 260]);
-    t.strictSame([numbersWith('allow', ownerFilter()).length, decide(ownerFilter(), [ia32, 92])], [467 - 13, 'allow']);
+    const [chown, open, openat, prctl, read] = [92, 2, 257, 157, 0];
+    const cases = [
+      [[x64, chown], 'trace'],
+      [[x64, read], 'allow'],
+      [[x64, open, 0o2], 'allow'],
+      [[x64, open, 0o102], 'trace'],
+      [[x64, openat, 0o2], 'allow'],
+      [[x64, openat, 0o20_200_002], 'trace'],
+      [[x64, prctl, 4], 'pretend'],
+      [[x64, prctl, 8], 'trace'],
+      [[ia32, chown], 'allow'],
+    ] as const;
+    for (const [call, verdict] of cases) t.equal(decide(ownerFilter(), call), verdict, call.join());
+    t.strictSame(
+      [numbersWith('trace', ownerFilter()).length, numbersWith('allow', ownerFilter()).length],
+      [45, 467 - 45],
+    );
   },
 );
 

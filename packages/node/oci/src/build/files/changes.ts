@@ -7,6 +7,7 @@ import { markHandled, readTail } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { type UserNamespace, toolEnvironment } from '@flotilla/linux';
 import { opaqueMarker, splitEntryPath, whiteout } from '../../layers/entries.ts';
+import { type Owner, ownerRecord, parseOwner, takesAttributes } from '../../layers/recorded-owners.ts';
 import {
   type TarHeader,
   blockBytes,
@@ -29,11 +30,8 @@ export interface ChangeOptions {
    */
   readonly mountPoints: readonly string[];
   readonly users: UserNamespace;
-  /**
-   * The owner for new files if the user namespace maps only one ID, in which case all files on disk belong to root.
-   * Files that exist in the lower layers keep their owner from there.
-   */
-  readonly owner: { readonly uid: number; readonly gid: number };
+  /** Set if the step's owners were emulated: the owners of the files that can't record their own, by path. */
+  readonly listedOwners: ReadonlyMap<string, Owner> | undefined;
 }
 
 const tarOptions = [
@@ -72,6 +70,7 @@ export async function* readChanges(upper: string, options: ChangeOptions): Async
 async function* translateChanges(chunks: AsyncIterator<Buffer>, options: ChangeOptions): AsyncGenerator<Buffer> {
   const { lower, mountPoints } = options;
   const whiteouts = new Set<string>();
+  const owners = new Map<string, Owner>();
   /**
    * The directories that were newly created as parents of mount points. They are written to the layer only if they turn
    * out to have other content too.
@@ -79,7 +78,7 @@ async function* translateChanges(chunks: AsyncIterator<Buffer>, options: ChangeO
   let heldBack: TarHeader[] = [];
   let isEmpty = true;
   for await (const entry of readTar(chunks)) {
-    const header = translateHeader(entry, options);
+    const header = translateHeader(entry, options, owners);
     const { path, type, link, block } = header;
     checkName(path);
     const old = nodeAt(lower, path);
@@ -108,13 +107,16 @@ async function* translateChanges(chunks: AsyncIterator<Buffer>, options: ChangeO
   if (!isEmpty) yield Buffer.alloc(2 * blockBytes);
 }
 
-function translateHeader(header: TarHeader, { lower, users, owner }: ChangeOptions): TarHeader {
+/** @param owners the emulated owners of the entries so far, for hard links, whose entries have no attributes */
+function translateHeader(header: TarHeader, { listedOwners }: ChangeOptions, owners: Map<string, Owner>): TarHeader {
   const path = splitEntryPath(header.path).join('/');
   const link = header.type === tarTypes.hardLink ? splitEntryPath(header.link).join('/') : header.link;
   const records = new Map([...header.records].filter(([key]) => !key.startsWith(overlayRecords)));
-  if (!users.hasOtherUsers) {
-    const { uid, gid } = nodeAt(lower, path) ?? owner;
-    records.set('uid', String(uid)).set('gid', String(gid));
+  if (listedOwners) {
+    const recorded = takesAttributes(header.type) ? parseOwner(records.get(ownerRecord)) : listedOwners.get(path);
+    const owner = (header.type === tarTypes.hardLink ? owners.get(link) : recorded) ?? { uid: 0, gid: 0 };
+    if (owner.uid + owner.gid > 0) owners.set(path, owner);
+    records.set('uid', String(owner.uid)).set('gid', String(owner.gid)).delete(ownerRecord);
   }
   return { ...header, path, link, records };
 }

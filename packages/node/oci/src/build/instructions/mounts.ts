@@ -4,6 +4,7 @@ import { join, posix } from 'node:path';
 import { type EndStep, errorCodeOf, sleep } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { type UserNamespace, lockDirectory, toolEnvironment } from '@flotilla/linux';
+import { withOwnerRecord } from '../../layers/recorded-owners.ts';
 import { untar } from '../../layers/unpacking.ts';
 import { instructionError } from '../dockerfile/words.ts';
 import { writeEntries } from '../files/archives.ts';
@@ -93,7 +94,12 @@ async function planBind(options: Options, scope: Scope): Promise<PlannedMount> {
     input: hashCacheKey(entries.map(([path, one]) => [path, fileCacheIdentity(one)])),
     async open(users) {
       const directory = scope.build.cache.newScratch();
-      const { failure } = await untar(writeEntries(entries), { target: directory, users });
+      const copies = users.hasOtherUsers
+        ? entries
+        : entries.map(
+            ([path, one]) => [path, { ...one, records: [...withOwnerRecord(one.records ?? [], one)] }] as const,
+          );
+      const { failure } = await untar(writeEntries(copies), { target: directory, users });
       if (failure !== undefined) throw instructionError(`failed to copy ${source}: ${failure}`);
       return [{ type: 'bind', source: join(directory, 'source'), target, isReadOnly }];
     },

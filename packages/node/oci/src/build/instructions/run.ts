@@ -2,6 +2,7 @@
  * Implements RUN: executes a command in the sandbox, on an overlay of the stage's layers, and turns the files that it
  * changed into a layer.
  */
+import { join } from 'node:path';
 import { type EndStep, endAll } from '@flotilla/base';
 import { unshareCommand, removeTree } from '@flotilla/linux';
 import { resolveUser } from '../../format/image-user.ts';
@@ -9,6 +10,7 @@ import { readImageFile } from '../../layers/image-files.ts';
 import { withHeredocs } from '../dockerfile/parser.ts';
 import { instructionError } from '../dockerfile/words.ts';
 import { readChanges } from '../files/changes.ts';
+import { readOwnerList, writeOwnerList } from '../files/owner-list.ts';
 import { resolveInTree, toLatin1 } from '../files/tree.ts';
 import { describeStage, loadStageFiles, stageVariables } from '../stage/stage.ts';
 import { toCommandArguments, configuredShell } from './config.ts';
@@ -43,8 +45,8 @@ export async function planRun(scope: Scope): Promise<LayerStep> {
     inputs: [
       ['RUN', argv, withHeredocs(instruction), [...stageVariables(stage)], user, directory, hasNetwork],
       [flags('mount'), mounts.map(({ input }) => input)],
-      // The user namespace's ID mapping is part of the cache key, because a layer built with only one mapped ID has
-      // different file owners.
+      // The user namespace's ID mapping is part of the cache key, because a step with only one mapped ID passes
+      // permission checks that it would otherwise fail.
       process.platform === 'linux' && unshareCommand(),
     ],
     async *make(log) {
@@ -104,12 +106,15 @@ async function execute(
     for (const mount of planned) mounts.push(...(await mount.open(users)));
     mounts.sort((a, b) => a.target.length - b.target.length);
     const workingDirectory = image.config.workingDirectory || '/';
-    const step = { ...place, layers, argv, environment, user, workingDirectory, mounts, hasNetwork, signal };
+    const ownerList = users.hasOtherUsers ? undefined : join(place.directory, 'owners');
+    if (ownerList !== undefined) writeOwnerList(ownerList, lower);
+    const step = { ...place, layers, argv, environment, user, workingDirectory, mounts, ownerList, hasNetwork, signal };
     const { exitCode, upper } = await runner.run(step);
     if (exitCode !== 0) throw instructionError(`the command did not complete successfully: exit code ${exitCode}`);
     const targets = [...runnerMountPoints, ...mounts.map(({ target }) => target)];
     const mountPoints = targets.map((target) => resolveInTree(lower, toLatin1(target)).path);
-    return readChanges(upper, { lower, mountPoints, users, owner: user });
+    const listedOwners = ownerList === undefined ? undefined : readOwnerList(ownerList);
+    return readChanges(upper, { lower, mountPoints, users, listedOwners });
   } finally {
     await endAll(unlocks);
   }

@@ -27,6 +27,11 @@ export interface RunStep {
   readonly workingDirectory: string;
   /** The step's mounts, ordered so that a parent directory is mounted before mounts below it. */
   readonly mounts: readonly StepMount[];
+  /**
+   * Set if only one id is mapped, so that the runner must emulate owners (`layers/recorded-owners.ts`): the file with the
+   * list of `files/owner-list.ts`, which the runner updates.
+   */
+  readonly ownerList: string | undefined;
   readonly hasNetwork: boolean;
   /** Called with each line of the command's stdout and stderr. */
   readonly log: (line: string) => void;

@@ -53,7 +53,7 @@ export interface BuildCache {
  * The cache format version, which is part of every key. Increment it when a code change makes the same inputs produce a
  * different layer or listing.
  */
-const formatVersion = 3;
+const formatVersion = 4;
 
 const parts = ['steps', 'listings', 'mounts'];
 const maxUnusedMs = 30 * 24 * 3_600_000;

@@ -15,7 +15,7 @@ import {
   dropPrivileges,
   firstSteps,
   limitSteps,
-  pretendOtherUsers,
+  emulateOwners,
   containerUserOf,
   userNamespaceOptionOf,
 } from '../init/process-steps.ts';
@@ -88,8 +88,8 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
     ...limitSteps(config),
     ...enterUsers(context),
     ...(hasOwnUserNamespace(config, options) ? [['map_user', uid, gid] as const] : []),
-    ...(options.isBuildStep === true && !options.hasOtherUsers ? pretendOtherUsers() : []),
     ...dropPrivileges(config, options),
+    ...(options.isBuildStep === true && !options.hasOtherUsers ? emulateOwners(config) : []),
     ...(config.start_gate === true ? [['use_start_gate'] as const] : []),
     ...(config.has_init === true ? [['continue_below_init'] as const] : []),
     execute(context, [...config.command, ...config.args]),

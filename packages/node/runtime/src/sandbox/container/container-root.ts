@@ -27,8 +27,8 @@ export interface RootOptions extends Users {
   readonly joinsPids: boolean;
   /**
    * True if the container runs a step of an image build. Its root must then be an overlay, whose upper directory
-   * becomes an image layer. If the user namespace maps only one uid, system calls such as `chown` and `setuid` succeed
-   * without effect in the container. Default: false.
+   * becomes an image layer. If the user namespace maps only one uid, other users and file owners are emulated.
+   * Default: false.
    */
   readonly isBuildStep?: boolean;
 }

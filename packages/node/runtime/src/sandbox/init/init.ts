@@ -19,6 +19,7 @@ const extraScriptsByStep: Readonly<Record<string, readonly PerlScript[]>> = {
   set_limit: ['init-docker'],
   isolate_network: ['init-docker'],
   continue_below_init: ['init-docker'],
+  continue_with_emulated_owners: ['init-emulation'],
 };
 
 const syscalls: readonly Syscall[] = [
@@ -54,10 +55,14 @@ const syscalls: readonly Syscall[] = [
   'unshare',
 ];
 
+/** Returns the step that tells the init program the numbers of system calls. */
+export function defineSyscalls(names: readonly Syscall[]): Step {
+  return ['define_syscalls', ...names.flatMap((name) => [name, syscallNumber(name, nativeAbi()) ?? -1])];
+}
+
 /** Returns the arguments for `perl` that run the given steps. Only the scripts that the steps need are included. */
 export function initArguments(steps: readonly Step[]): string[] {
   const script = perlProgram('init-process', ...steps.flatMap(([name]) => extraScriptsByStep[name] ?? []));
-  const numbers = syscalls.flatMap((name) => [name, syscallNumber(name, nativeAbi()) ?? -1]);
-  const all: readonly Step[] = [['define_syscalls', ...numbers], ...steps];
+  const all = [defineSyscalls(syscalls), ...steps];
   return ['-e', script, '--', ...all.flatMap(([name, ...args]) => [name, args.length, ...args].map(String))];
 }

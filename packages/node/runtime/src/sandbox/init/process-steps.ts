@@ -1,8 +1,9 @@
 /** Produces the setup steps that give a process a container's user, resource limits and privileges. */
 import type { ContainerConfig, IDMapping, UserNamespaceOption } from '@flotilla/cri';
+import { ownerAttribute, subordinateIdsRemedy } from '@flotilla/linux';
 import { effectiveCapabilities, capabilityMask } from './capabilities.ts';
-import type { Step } from './init.ts';
-import { canLoadFilter, defaultFilter, ownerFilter } from './seccomp.ts';
+import { type Step, defineSyscalls } from './init.ts';
+import { canLoadFilter, defaultFilter, ownerFilter, ownerSyscalls } from './seccomp.ts';
 
 export interface Users {
   /**
@@ -100,10 +101,19 @@ export function dropPrivileges(config: ContainerConfig, { hasOtherUsers }: Users
   ];
 }
 
+/** The path in a build step's container at which `RunStep.ownerList` is mounted. */
+export const ownerListPath = '/dev/.owners';
+
 /**
- * Returns the step that loads a seccomp filter under which calls such as `chown` and `setuid` succeed without effect.
- * It must run before the steps of `dropPrivileges`.
+ * Returns the steps that emulate users and file owners where only one id is mapped (`init-emulation.pl`). They must
+ * follow the steps of `dropPrivileges`.
  */
-export function pretendOtherUsers(): Step[] {
-  return canLoadFilter() ? [['load_filter', ownerFilter().toString('hex')]] : [];
+export function emulateOwners(config: ContainerConfig): Step[] {
+  const { uid, gid, groups } = containerUserOf(config);
+  const tracerSyscalls = ['ptrace', 'wait4', 'process_vm_readv', 'process_vm_writev'] as const;
+  const settings = [ownerAttribute, ownerListPath, process.arch, subordinateIdsRemedy(), ownerSyscalls.join(' ')];
+  return [
+    defineSyscalls([...ownerSyscalls, ...tracerSyscalls]),
+    ['continue_with_emulated_owners', ownerFilter().toString('hex'), ...settings, uid, gid, ...groups],
+  ];
 }

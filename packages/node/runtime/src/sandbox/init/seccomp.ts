@@ -108,32 +108,47 @@ export function defaultFilter(capabilities: readonly string[]): Buffer {
   ]);
 }
 
-const ownerSyscalls: readonly Syscall[] = [
-  'chown',
-  'fchown',
-  'fchownat',
-  'lchown',
-  'setfsgid',
-  'setfsuid',
-  'setgid',
-  'setgroups',
-  'setregid',
-  'setresgid',
-  'setresuid',
-  'setreuid',
-  'setuid',
+/** The system calls that read or change the owner of a file or the user of a process, or that give a file a name. */
+export const ownerSyscalls: readonly Syscall[] = [
+  ...(['stat', 'lstat', 'fstat', 'newfstatat', 'statx', 'chown', 'lchown', 'fchown', 'fchownat'] as const),
+  ...(['creat', 'open', 'openat', 'openat2', 'mkdir', 'mkdirat', 'mknod', 'mknodat', 'symlink', 'symlinkat'] as const),
+  ...(['link', 'linkat', 'rename', 'renameat', 'renameat2', 'getgroups', 'setgroups', 'prctl'] as const),
+  ...(['setxattr', 'lsetxattr', 'fsetxattr', 'removexattr', 'lremovexattr', 'fremovexattr'] as const),
+  ...(['getuid', 'geteuid', 'getresuid', 'setuid', 'setreuid', 'setresuid', 'setfsuid'] as const),
+  ...(['getgid', 'getegid', 'getresgid', 'setgid', 'setregid', 'setresgid', 'setfsgid'] as const),
 ];
+/** The flags O_CREAT and __O_TMPFILE. */
+const creationFlags = 0x40_0040;
+const setDumpable = 4;
 
 /**
- * Returns a seccomp filter under which the system calls that change file owners or the user succeed without doing
- * anything. This lets package managers work when only one uid is mapped. The filter allows all other calls, and is
- * loaded in addition to the default filter.
+ * Returns a seccomp filter that hands `ownerSyscalls` to the tracer, except for an `open` that can't create a file.
+ * PR_SET_DUMPABLE succeeds without effect, because it would hide the process from the tracer. The filter allows all other
+ * calls, and is loaded in addition to the default filter.
  */
 export function ownerFilter(): Buffer {
   const abi = nativeAbi();
-  const numbers = ownerSyscalls.flatMap((name) => syscallNumber(name, abi) ?? []);
+  const on = (names: readonly Syscall[], body: readonly Instruction[]): Instruction[] =>
+    ifAnyOf(
+      names.flatMap((name) => syscallNumber(name, abi) ?? []),
+      body,
+    );
+  const trace = { code: codes.return, operand: 0x7ff0_0000 };
   const succeed = { code: codes.return, operand: 0x5_0000 };
-  const rules = [load(offsets.syscall), ...ifAnyOf(numbers, [succeed]), allow];
+  const traceCreation = (flagsIndex: number): Instruction[] => [
+    load(offsets.firstArgument + 8 * flagsIndex),
+    { code: codes.jumpIfAnyBit, operand: creationFlags, ifFalse: 1 },
+    trace,
+    allow,
+  ];
+  const rules = [
+    load(offsets.syscall),
+    ...(syscallNumber('open', abi) === undefined ? [] : on(['open'], traceCreation(1))),
+    ...on(['openat'], traceCreation(2)),
+    ...on(['prctl'], [load(offsets.firstArgument), ...ifAnyOf([setDumpable], [succeed]), trace]),
+    ...on(ownerSyscalls, [trace]),
+    allow,
+  ];
   return assemble([load(offsets.architecture), ...ifAnyOf([abi.auditArchitecture], rules), allow]);
 }
 
