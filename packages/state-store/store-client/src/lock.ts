@@ -1,6 +1,7 @@
 /**
  * The lock with which Flotilla's servers exclude each other: one key, which has the holder's lease. Servers of different
- * versions contend for the same keys, so this layout can't change.
+ * versions contend for the same keys, so this layout can't change. See
+ * docs/internals/decisions/the-servers-lock.md.
  */
 import type { EtcdClient } from './client.ts';
 import type { Compare } from './kv-shapes.ts';

@@ -198,6 +198,23 @@ t.test("withMembersLock serializes concurrent changes to the store's membership"
   t.strictSame([order, await listKeys(real)], [['first', 'second'], []]);
 });
 
+t.test('withMembersLock and a server of version 0.1.0 exclude each other', async (t) => {
+  const [{ store }, clock, key] = [await storeWith('a'), createSteppedClock(), '/flotilla/members/lock'];
+  const { id: lease } = await real.lease.grant({ ttlSeconds: 60 });
+  // This transaction is the whole protocol of that version.
+  const takeAsEarlierServer = async (): Promise<boolean> => {
+    const isFree = { key, target: 'createRevision', result: 'equal', operand: 0 } as const;
+    return (await real.kv.txn({ compare: [isFree], success: [{ type: 'put', key, lease }] })).succeeded;
+  };
+  t.equal(await withMembersLock(store, takeAsEarlierServer), false);
+  t.equal(await takeAsEarlierServer(), true);
+  const waiting = withMembersLock({ ...store, clock }, () => Promise.resolve('held'));
+  t.not(await Promise.race([clock.asleep(), waiting]), 'held');
+  await real.lease.revoke(lease);
+  await clock.wake();
+  t.equal(await waiting, 'held');
+});
+
 t.test('faultTolerance counts only voters, not learners, toward the number of tolerated failures', async (t) => {
   const describe = (voters: number, learners: number) =>
     faultTolerance(Array.from({ length: voters + learners }, (_, i) => ({ isLearner: i >= voters })));
