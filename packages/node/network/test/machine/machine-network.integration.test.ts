@@ -275,6 +275,25 @@ t.test(
   },
 );
 
+for (const family of ['inet', 'arp']) {
+  t.test(
+    `the pod network is not connected while only its ${family} table for links is rejected`,
+    options,
+    async (t) => {
+      const { network } = openNetwork(t);
+      const script = `rules=$(cat); case "$rules" in *"${family} flotilla-links"*) echo rejected >&2; exit 1;; esac; echo "$rules" | nft "$@"`;
+      const removeStandIn = standIn(t, 'nft', script);
+      t.strictSame(
+        [await describeFailure(network.connect(nodes)), network.isConnected()],
+        ['NFT_FAILED: rejected', false],
+      );
+      removeStandIn();
+      await network.connect(nodes);
+      t.equal(network.isConnected(), true);
+    },
+  );
+}
+
 t.test(
   'pod network setup continues with its other steps after one fails, but creates no VXLAN tunnel if the nftables rules cannot be written',
   options,
