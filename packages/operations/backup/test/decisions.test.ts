@@ -302,7 +302,7 @@ void t.test('planRetention lets no changed, partial, empty or small copy displac
   const [good, changed, partial] = [
     { outcome: 'consistent' },
     { outcome: 'changed', caveat: 'files-changed' },
-    { outcome: 'consistent', caveat: 'partial' },
+    { outcome: 'consistent', caveat: 'partial', isAccepted: true },
   ] as const;
   const cases = [
     ['a1 a2 a3 a4:0 a5:0', [good, good, changed, good, good]],
@@ -329,6 +329,11 @@ void t.test(
     t.throws(() => chooseClaimBackup(all.slice(2), name), /no consistent backup: --backup a4/);
   },
 );
+
+void t.test('a partial copy that was not accepted displaces no complete one', async (t) => {
+  const all = backups('a1 a2 a3 a4').map((one): Backup => (one.run > 2 ? { ...one, caveat: 'partial' } : one));
+  t.strictSame(planRetention({ backups: all, omissions: [], leftovers: [] }, { keep: 2, run: 9 }).forget, []);
+});
 
 void t.test('a partial copy is restored only if named or accepted', async (t) => {
   const all = backups('a1 a2').map((one): Backup => (one.run > 1 ? { ...one, caveat: 'partial' } : one));

@@ -1,5 +1,6 @@
 /** Implements the retention policy, which decides which backups of a cluster are removed. */
 import { type Backup, type Catalog, seriesKey } from './catalog.ts';
+import { isRestorable } from './caveats.ts';
 
 /** The counts apply separately to the store, the images and each claim, and only to scheduled backups. */
 export interface RetentionPolicy {
@@ -65,7 +66,7 @@ export function planRetention(
   );
   // The limits also apply to the restorable copies alone, so that a failed run displaces none of them.
   const chosen = counted
-    .flatMap((all) => [all, all.filter(({ outcome, isAccepted }) => outcome !== 'changed' || isAccepted)])
+    .flatMap((all) => [all, all.filter((one) => isRestorable(one))])
     .flatMap((all) => [
       ...all.slice(-keep),
       ...lastOfEach(all, weekOf, keepWeekly),
@@ -74,7 +75,7 @@ export function planRetention(
   const spared = [...new Set(graded.flatMap(({ older, newest }) => findSpared(older, newest)))];
   const kept = new Set([...spared, ...chosen, ...graded.flatMap(({ newest }) => newest)]);
   const expired = [...series.values()].flatMap((all) => {
-    const recent = all.filter(({ occasion, outcome }) => occasion === undefined && outcome !== 'changed').slice(-keep);
+    const recent = all.filter((one) => one.occasion === undefined && isRestorable(one)).slice(-keep);
     const firstRecentRun = recent.length < keep ? 0 : (recent[0]?.run ?? 0);
     const isExtra = (one: Backup): boolean =>
       one.occasion === 'manual' || (one.occasion === 'clock-jump' && one.run >= firstRecentRun);
