@@ -36,10 +36,10 @@ export interface MachineRecord {
   readonly externalAddresses?: readonly string[];
   readonly runtime: { readonly type: 'sandbox' } | { readonly type: 'containerd'; readonly endpoint: string };
   /**
-   * Keeps the sandbox from using a CNI configuration that it finds on the machine. Absent after `--cni-plugins`, and in
-   * records that are older than that flag, whose machines may depend on their plugins.
+   * Keeps the sandbox from using a CNI configuration that it finds on the machine. False after `--cni-plugins`, and
+   * absent in a record that is older than that flag, until the sandbox machine's next start.
    */
-  readonly ignoresCni?: true;
+  readonly ignoresCni?: boolean;
   readonly settings: ClusterSettings;
   /**
    * The `--initial-cluster` value of this machine's store member. Absent if the member bootstrapped the store at its

@@ -103,7 +103,7 @@ export async function newRecord(
     ...own,
     tlsSans: request.tlsSans ?? [],
     runtime: request.runtime ?? { type: 'sandbox' },
-    ...(request.allowsCni !== true && { ignoresCni: true }),
+    ignoresCni: request.allowsCni !== true,
     settings: initialClusterSettings(request),
   };
   return withExternalAddresses(record, request);
@@ -146,9 +146,8 @@ export async function resumedRecord(record: MachineRecord, request: MachineReque
   const own = (await ownAddresses())
     .filter(({ address }) => address !== virtualAddress)
     .find((one) => one.address === given || one.interface === given);
-  const { ignoresCni: _, ...withCni } = record;
   const resumed = withExternalAddresses(
-    { ...(request.allowsCni === true ? withCni : record), tlsSans, runtime },
+    { ...record, ...(request.allowsCni === true && { ignoresCni: false }), tlsSans, runtime },
     request,
   );
   if (!own || given === record.interface || own.address === record.address) return resumed;

@@ -21,6 +21,8 @@ import { type ProcessEvent, hostEnvironment, tuneForKubelet } from '@flotilla/ba
 import { replaceFile } from '@flotilla/base/atomic-file';
 import { daemonOomScore, setOwnOomScore } from '@flotilla/linux';
 import { type MachineContext, requireRecord, migrateMachine } from '../context.ts';
+import { cniDirectory } from '../requirements.ts';
+import { settleCniChoice } from './cni-choice.ts';
 import { machineCatalog } from '../plan/catalog.ts';
 import { noteForwarding } from '../system/forwarding.ts';
 import { startShutdownUnit } from '../system/systemd-units.ts';
@@ -51,6 +53,7 @@ export async function runMachine(context: MachineContext): Promise<void> {
   refuseIfRunning(state);
   prepareStateDirectory(state);
   markAsOriginal(state);
+  settleCniChoice(state, firstRecord, cniDirectory);
   noteForwarding();
   const fd = openSync(state.log('supervisor'), 'a', 0o600);
   const logger = createLogger({ component: 'supervisor', level: 'info', fd });

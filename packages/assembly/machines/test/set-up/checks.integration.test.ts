@@ -274,7 +274,7 @@ t.test(
     t.strictSame(await resumedRecord(second, { type: 'init', address: '192.0.2.1' }), moved);
     const guarded = { ...second, ignoresCni: true } as const;
     t.strictSame(await resumedRecord(guarded, { type: 'init' }), guarded);
-    t.strictSame(await resumedRecord(guarded, { type: 'init', allowsCni: true }), second);
+    t.strictSame(await resumedRecord(guarded, { type: 'init', allowsCni: true }), { ...second, ignoresCni: false });
     const behindNat = await resumedRecord(second, { type: 'init', externalAddresses: ['203.0.113.7'] });
     t.strictSame(await resumedRecord(behindNat, { type: 'init' }), { ...second, externalAddresses: ['203.0.113.7'] });
     t.strictSame(await resumedRecord(behindNat, { type: 'init', externalAddresses: [] }), second);

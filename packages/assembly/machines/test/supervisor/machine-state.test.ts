@@ -1,10 +1,17 @@
 /** Tests what the supervisor and the commands conclude from the files in a machine's state directory. */
 import { readFileSync, statSync } from 'node:fs';
-import { type RunningCluster, processIdentity, writeMachineRecord, writeRunning } from '@flotilla/cluster';
+import {
+  type MachineRecord,
+  type RunningCluster,
+  processIdentity,
+  writeMachineRecord,
+  writeRunning,
+} from '@flotilla/cluster';
 import { createDirectory, createFiles, describeFailure } from '@flotilla/base/test/support/bench';
 import t, { type Test } from 'tap';
 import { machinePids, requireRecord } from '../../dist/context.js';
 import { readDatastore, saveDatastore } from '../../dist/datastore.js';
+import { settleCniChoice } from '../../dist/supervisor/cni-choice.js';
 import { describeLostData, hasNodeRun } from '../../dist/supervisor/read-spec.js';
 import { awaitProcesses } from '../../dist/supervisor/readiness.js';
 import { createContext, serverRecord } from '../support/bench.ts';
@@ -31,6 +38,27 @@ t.test('requireRecord says what to do about a state directory that is empty or a
       'If it was moved here and the original has not run since, `rm ROOT/origin` accepts it',
   );
 });
+
+t.test(
+  'a sandbox machine of an earlier version uses a CNI configuration only if a person has chosen that',
+  async (t) => {
+    const { state } = createContext(t);
+    const [empty, foreign] = [createDirectory(t), createDirectory(t, { '87-podman.conflist': '{}' })];
+    const settle = (fields: Partial<MachineRecord>, directory: string) => {
+      writeMachineRecord(state, { ...serverRecord, ...fields });
+      settleCniChoice(state, requireRecord(state), directory);
+      return requireRecord(state).ignoresCni;
+    };
+    t.match(
+      await describeFailure(() => settle({}, foreign)),
+      /87-podman.conflist .* `flotilla init` with --cni-plugins/,
+    );
+    t.equal(settle({}, empty), true);
+    for (const ignoresCni of [true, false])
+      for (const directory of [empty, foreign]) t.equal(settle({ ignoresCni }, directory), ignoresCni);
+    t.equal(settle({ runtime: { type: 'containerd', endpoint: 'unix:///c' } }, foreign), undefined);
+  },
+);
 
 t.test('machinePids lists the supervisor and those of its processes that run', async (t) => {
   t.strictSame(machinePids(createContext(t)), []);

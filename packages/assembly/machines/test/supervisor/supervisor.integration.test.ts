@@ -303,6 +303,7 @@ t.test(
     t.strictSame(readMachineRecord(state), {
       ...serverRecord,
       address: '192.0.2.5',
+      ignoresCni: true,
       initialCluster: 'one=https://192.0.2.5:2380',
     });
 
