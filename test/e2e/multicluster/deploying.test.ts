@@ -21,7 +21,7 @@ import {
   secrets,
   services,
 } from '@flotilla/api';
-import { type ResourceType, createApiClient, isForbidden, loadKubeconfig } from '@flotilla/api-client';
+import { type ResourceType, createApiClient, isForbidden, loadKubeconfig, unlessNotFound } from '@flotilla/api-client';
 import type { JsonObject } from '@flotilla/base';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
@@ -71,6 +71,8 @@ kind: PersistentVolume
 metadata: {name: {{ . }}}
 spec: {accessModes: [ReadWriteOnce], capacity: {storage: 1Mi}, hostPath: {path: /never-mounted}}
 {{ end }}{{ end }}`,
+  'templates/invalid.yaml':
+    '{{ if .Values.invalid }}\napiVersion: v1\nkind: Service\nmetadata: {name: invalid}\nspec: {ports: [{port: 0}]}\n{{ end }}',
   'crds/boat.yaml': `apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata: {name: boats.example.com}
@@ -298,6 +300,7 @@ t.test(
           targetNamespace: 'charts',
           chartPullSecret: { name: 'key' },
           replaceCRDs: true,
+          atomic: true,
           upgradeAtomic: true,
         });
         const values = (value: string) =>
@@ -358,8 +361,24 @@ t.test(
         );
         await t.rejects(admin.resource(secrets).get(release?.metadata ?? web), /not found/);
 
-        await apply(subscription('chart', chart));
+        const untilRefused = () =>
+          until('Helm has failed', async () => /"invalid"/.test((await releases())[0]?.status?.reason ?? ''));
+        const listClaims = async () =>
+          (await admin.resource(persistentVolumeClaims).list({ namespace: 'charts' })).items.map(
+            ({ metadata: { name, uid, deletionTimestamp } }) => [name, uid, deletionTimestamp],
+          );
+        const kept = await listClaims();
+        await apply(values('{extra: null, invalid: port}'), subscription('chart', chart));
+        await untilRefused();
+        t.strictSame(await listClaims(), kept, 'a failed atomic installation deletes no claim');
+        await until('the failed installation is undone', async () => !(await unlessNotFound(maps.get(at))));
+        await apply(values('{extra: null}'));
         await untilReady('chart');
+        await apply(values('{greeting: failed, invalid: port}'));
+        await untilRefused();
+        t.strictSame(await listClaims(), kept, 'a failed atomic upgrade deletes no claim that it adopted');
+        await untilData({ greeting: 'hello' });
+
         const adopted = await admin.resource(persistentVolumeClaims).get({ ...at, name: 'data' });
         t.equal(adopted.metadata.uid, claims[0]?.metadata.uid, 'a chart that returns adopts its claim');
       },

@@ -6,7 +6,7 @@
 import { once } from 'node:events';
 import { apiVersionOf, secrets, validatingAdmissionPolicies } from '@flotilla/api';
 import { type ApiClient, discoverResources, nameKey, nameOfKey, unlessNotFound } from '@flotilla/api-client';
-import { createTaskGroup, errorMessageOf } from '@flotilla/base';
+import { createTaskGroup, errorMessageOf, systemClock } from '@flotilla/base';
 import { toFeed, feedText } from '../kinds/feed.ts';
 import { descriptionDriver, isRemovable, managedLabel } from './descriptions.ts';
 import { digestLabel, guardRecords, labeledRecords, recordsOf, removeGuard } from './helm-records.ts';
@@ -68,7 +68,7 @@ export async function removeDeployedWork(
     const guard = recordsOf({ namespace, name });
     if (!(await unlessNotFound(child.resource(validatingAdmissionPolicies).get({ name: guard.name }, { signal }))))
       continue;
-    await markKeptObjects(child, { namespace, name }, signal);
+    await markKeptObjects({ child, clock: systemClock }, { namespace, name }, signal);
     await withHelm(options, signal, (helm) => helm.run(['uninstall', name, `--namespace=${namespace}`]));
     await removeGuard(child, guard, signal);
     removed.push(`Helm release ${key}`);

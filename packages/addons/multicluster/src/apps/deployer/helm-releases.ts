@@ -6,7 +6,7 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { type KubeObject, type Readiness, applyMergePatch, customResourceDefinitions, secrets } from '@flotilla/api';
 import { type ApiClient, type ObjectName, createWorkQueue, unlessNotFound } from '@flotilla/api-client';
-import { isRecord, timeoutSignal, parseExactJson, stringifyExactJson } from '@flotilla/base';
+import { endAfter, isRecord, timeoutSignal, parseExactJson, stringifyExactJson } from '@flotilla/base';
 import { shortDigest, toFeed, feedText } from '../kinds/feed.ts';
 import { type HelmRelease, type HelmReleaseStatus, helmReleases, textMaxLength } from '../kinds/objects.ts';
 import { parseYaml } from '../kinds/yaml.ts';
@@ -19,7 +19,16 @@ import {
   typeFinder,
 } from './child-objects.ts';
 import { isKept } from './descriptions.ts';
-import { type Credentials, type Helm, type HelmAccess, commonFlags, deployFlags, withHelm } from './helm.ts';
+import {
+  type Credentials,
+  type Helm,
+  type HelmAccess,
+  commonFlags,
+  deployFlags,
+  isAtomic,
+  updateFlags,
+  withHelm,
+} from './helm.ts';
 import { digestLabel, guardRecords, labeledRecords, recordsOf, removeGuard } from './helm-records.ts';
 import type { DeployerContext, Driver } from './releases.ts';
 
@@ -53,7 +62,8 @@ interface Installed {
 
 const nameOf = ({ spec, metadata }: HelmRelease): string => spec.releaseName ?? metadata.name;
 const targetOf = (release: HelmRelease): string => `${release.spec.targetNamespace}/${nameOf(release)}`;
-const guardOf = (release: HelmRelease) => recordsOf({ namespace: release.spec.targetNamespace, name: nameOf(release) });
+const placeInChild = (release: HelmRelease) => ({ namespace: release.spec.targetNamespace, name: nameOf(release) });
+const guardOf = (release: HelmRelease) => recordsOf(placeInChild(release));
 const contentOf = ({ spec }: HelmRelease): string => shortDigest({ ...spec, chartPullSecret: undefined });
 /**
  * Returns the label value that records, on a Helm revision, a digest of the spec that the agent deployed. It includes
@@ -73,14 +83,16 @@ async function guardedHistoryOf(context: DeployerContext, release: HelmRelease, 
   return isNew ? historyOf(context.child, release, signal) : before;
 }
 
+/** An overall deadline is needed because Helm's `--timeout` applies to each step separately, and does not cover downloads. */
+const withDeadline = ({ spec }: HelmRelease, signal: AbortSignal): AbortSignal =>
+  AbortSignal.any([signal, timeoutSignal(300_000 + 5000 * (spec.timeoutSeconds ?? 0))]);
+
 export function helmDriver(context: DeployerContext, access: HelmAccess): Driver<HelmRelease> {
   const { child, clock } = context;
   const findType = typeFinder(child, clock);
   const known = new Map<string, Installed>();
-  // An overall deadline is needed because Helm's `--timeout` applies to each step separately, and does not cover
-  // downloads.
-  const using = <T>({ spec }: HelmRelease, signal: AbortSignal, use: (helm: Helm) => Promise<T>) =>
-    withHelm(access, AbortSignal.any([signal, timeoutSignal(300_000 + 5000 * (spec.timeoutSeconds ?? 0))]), use);
+  const using = <T>(release: HelmRelease, signal: AbortSignal, use: (helm: Helm) => Promise<T>) =>
+    withHelm(access, withDeadline(release, signal), use);
 
   const install = async (release: HelmRelease, signal: AbortSignal): Promise<Installed> => {
     const { spec } = release;
@@ -109,9 +121,7 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
     }
     const credentials = await credentialsOf(context, release, signal);
     const revision = Number(version) + 1;
-    return using(release, signal, (helm) =>
-      deployChart(helm, release, { child, credentials, isInstall, revision, signal }),
-    );
+    return deployOrUndo(context, release, { access, child, credentials, isInstall, revision, signal });
   };
 
   /** Reapplies one object of a chart if it has drifted, and returns the object's health. */
@@ -166,7 +176,7 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
     async remove(release, signal) {
       const { isOurs } = await historyOf(child, release, signal);
       if (isOurs) {
-        await markKeptObjects(child, { namespace: release.spec.targetNamespace, name: nameOf(release) }, signal);
+        await markKeptObjects(context, placeInChild(release), signal);
         await using(release, signal, (helm) => helm.run(['uninstall', nameOf(release), ...commonFlags(release.spec)]));
       }
       await removeGuard(child, guardOf(release), signal);
@@ -174,21 +184,24 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
   };
 }
 
+const keepPolicy = { metadata: { annotations: { 'helm.sh/resource-policy': 'keep' } } };
+
 /** Adds the annotation that keeps Helm from deleting an object, if the agent never deletes objects of that kind. */
 function withKeepPolicy(object: KubeObject): KubeObject {
-  const metadata = { annotations: { 'helm.sh/resource-policy': 'keep' } };
-  return isKept(object) ? (applyMergePatch(object, { metadata }) as KubeObject) : object;
+  return isKept(object) ? (applyMergePatch(object, keepPolicy) as KubeObject) : object;
 }
 
 /**
- * Keeps `helm uninstall` from deleting a release's claims and other kept objects. An upgrade reads the resource policy
- * from the live object, but an uninstallation reads it from the manifest in the release's record.
+ * Keeps the next run of Helm from deleting a release's claims and other kept objects. An uninstallation reads the
+ * resource policy from the manifest in the release's record. An upgrade or a rollback reads it from the live object,
+ * from which an earlier run may have removed it.
  */
 export async function markKeptObjects(
-  child: ApiClient,
+  { child, clock }: Pick<DeployerContext, 'child' | 'clock'>,
   { namespace, name }: ObjectName,
   signal: AbortSignal,
 ): Promise<void> {
+  const kept = new Map<string, KubeObject>();
   const records = await child.resource(secrets).list({ namespace, labelSelector: `owner=helm,name=${name}`, signal });
   for (const record of records.items) {
     const encoded = record.data?.['release'];
@@ -198,9 +211,22 @@ export async function markKeptObjects(
     const stored = parseExactJson(json.toString()) as HelmOutput;
     const objects = objectsIn(stored.manifest ?? '');
     if (!objects.some(isKept)) continue;
+    for (const object of objects.filter(isKept)) kept.set(feedText(toFeed(object)), object);
     const manifest = objects.map((object) => `---\n${stringifyExactJson(withKeepPolicy(object))}\n`).join('');
     const release = btoa(gzipSync(stringifyExactJson({ ...stored, manifest })).toString('base64'));
-    await child.resource(secrets).update({ ...record, data: { ...record.data, release } }, { signal });
+    if (manifest !== stored.manifest)
+      await child.resource(secrets).update({ ...record, data: { ...record.data, release } }, { signal });
+  }
+  const findType = typeFinder(child, clock);
+  for (const object of kept.values()) {
+    const [type, { metadata }] = [await findType(object), object];
+    if (!type) continue;
+    const at = { name: metadata.name, ...(type.namespaced && { namespace: metadata.namespace || namespace }) };
+    await unlessNotFound(
+      child
+        .resource(type)
+        .patch(at, { type: 'application/merge-patch+json', body: keepPolicy }, { fieldManager, signal }),
+    );
   }
 }
 
@@ -214,6 +240,46 @@ interface DeployChartOptions {
   readonly signal: AbortSignal;
 }
 
+type Deployment = DeployChartOptions & { readonly access: HelmAccess };
+
+async function deployOrUndo(
+  context: DeployerContext,
+  release: HelmRelease,
+  deployment: Deployment,
+): Promise<Installed> {
+  const { access, signal } = deployment;
+  await markKeptObjects(context, placeInChild(release), signal);
+  try {
+    return await withHelm(access, withDeadline(release, signal), (helm) => deployChart(helm, release, deployment));
+  } catch (error) {
+    if (!isAtomic(release.spec, deployment)) throw error;
+    return endAfter(error, [() => undoRevision(context, release, deployment)]);
+  }
+}
+
+/** Uninstalls or rolls back a failed revision. Helm's own `--atomic` would also delete the claims that it had adopted. */
+async function undoRevision(context: DeployerContext, release: HelmRelease, deployment: Deployment): Promise<void> {
+  const { access, isInstall, revision, signal } = deployment;
+  const { latest, lastGoodVersion } = await historyOf(context.child, release, signal);
+  // Helm may have failed before it changed anything.
+  if (latest?.labels?.[digestLabel] !== labelOf(release, revision) || latest.labels['status'] !== 'failed') return;
+  await markKeptObjects(context, placeInChild(release), signal);
+  await withHelm(access, withDeadline(release, signal), async (helm) => {
+    const [name, flags] = [nameOf(release), commonFlags(release.spec)];
+    if (isInstall) await helm.run(['uninstall', name, ...flags]);
+    else if (lastGoodVersion !== undefined)
+      await helm.run([
+        'rollback',
+        name,
+        lastGoodVersion,
+        ...flags,
+        ...updateFlags(release.spec, { isHelm3: await isVersion3(helm) }),
+      ]);
+  });
+}
+
+const isVersion3 = async (helm: Helm): Promise<boolean> => (await helm.run(['version', '--short'])).startsWith('v3.');
+
 /** Runs `helm install` or `helm upgrade`. Helm never updates a chart's CustomResourceDefinitions, so `replaceCRDs` applies them first. */
 async function deployChart(
   helm: Helm,
@@ -221,7 +287,7 @@ async function deployChart(
   { child, credentials, isInstall, revision, signal }: DeployChartOptions,
 ): Promise<Installed> {
   const { spec } = release;
-  const isHelm3 = (await helm.run(['version', '--short'])).startsWith('v3.');
+  const isHelm3 = await isVersion3(helm);
   const chart = await helm.locate(spec, credentials);
   const definitions = spec.replaceCRDs && !spec.skipCRDs ? objectsIn(await helm.run(['show', 'crds', ...chart])) : [];
   for (const definition of definitions)
@@ -244,7 +310,7 @@ async function deployChart(
 
 /**
  * Reads a Helm release's history from the Secrets in which Helm stores its revisions. Returns the metadata of the
- * latest revision, and whether the agent deployed any revision.
+ * latest revision, the number of the last one that succeeded, and whether the agent deployed any revision.
  */
 async function historyOf(child: ApiClient, release: HelmRelease, signal: AbortSignal) {
   const { items } = await child
@@ -253,7 +319,12 @@ async function historyOf(child: ApiClient, release: HelmRelease, signal: AbortSi
   const records = items
     .map(({ metadata }) => metadata)
     .sort((a, b) => Number(b.labels?.['version']) - Number(a.labels?.['version']));
-  return { latest: records[0], isOurs: records.some(({ labels }) => labels?.[digestLabel]) };
+  const lastGood = records.find(({ labels }) => ['deployed', 'superseded'].includes(labels?.['status'] ?? ''));
+  return {
+    latest: records[0],
+    lastGoodVersion: lastGood?.labels?.['version'],
+    isOurs: records.some(({ labels }) => labels?.[digestLabel]),
+  };
 }
 
 async function credentialsOf(

@@ -102,7 +102,7 @@ const switched = (switches: Readonly<Record<string, boolean | undefined>>): read
     .filter((name) => switches[name])
     .map((name) => `--${name}`);
 
-/** Returns the flags that `helm install`, `helm upgrade` and `helm uninstall` have in common. */
+/** Returns the flags that Helm's `install`, `upgrade`, `rollback` and `uninstall` have in common. */
 export function commonFlags({
   targetNamespace,
   timeoutSeconds,
@@ -117,18 +117,33 @@ export function commonFlags({
   ];
 }
 
+/** Returns true if a failed installation or upgrade is to be undone. The agent does that itself, without `--atomic`. */
+export function isAtomic(spec: ChartSpec, { isInstall }: { readonly isInstall: boolean }): boolean {
+  return (isInstall ? spec.atomic : spec.upgradeAtomic) === true;
+}
+
 export function deployFlags(
   spec: ChartSpec,
   { isInstall, isHelm3 }: { readonly isInstall: boolean; readonly isHelm3: boolean },
 ): readonly string[] {
-  return switched({
+  const own = switched({
     'wait-for-jobs': spec.waitForJob,
     'skip-crds': spec.skipCRDs,
     'create-namespace': isInstall && spec.createNamespace,
     replace: isInstall && spec.replace,
     // Without `--reset-values`, an upgrade with no values would keep the previous release's values.
     'reset-values': !isInstall,
-    [isHelm3 ? 'atomic' : 'rollback-on-failure']: isInstall ? spec.atomic : spec.upgradeAtomic,
+    wait: isAtomic(spec, { isInstall }),
+  });
+  return [...own, ...updateFlags(spec, { isInstall, isHelm3 })];
+}
+
+/** Returns the flags that say how an installation, an upgrade or a rollback writes objects. */
+export function updateFlags(
+  spec: ChartSpec,
+  { isInstall = false, isHelm3 }: { readonly isInstall?: boolean; readonly isHelm3: boolean },
+): readonly string[] {
+  return switched({
     [isHelm3 ? 'force' : 'force-replace']: !isInstall && spec.force,
     // Helm 4 uses server-side apply unless it replaces objects. Without `--force-conflicts`, any drift would then make
     // the upgrade fail.

@@ -74,14 +74,9 @@ t.test(
       [{}, true, true, ''],
       [{ upgradeAtomic: true }, true, false, '--server-side=true --force-conflicts'],
       [{ atomic: true }, false, true, '--reset-values'],
-      [{ ...all, atomic: true }, true, true, '--wait-for-jobs --skip-crds --create-namespace --replace --atomic'],
-      [{ ...all, upgradeAtomic: true }, false, true, '--wait-for-jobs --skip-crds --reset-values --atomic --force'],
-      [
-        { force: true, upgradeAtomic: true },
-        false,
-        false,
-        '--reset-values --rollback-on-failure --force-replace --server-side=false',
-      ],
+      [{ ...all, atomic: true }, true, true, '--wait-for-jobs --skip-crds --create-namespace --replace --wait'],
+      [{ ...all, upgradeAtomic: true }, false, true, '--wait-for-jobs --skip-crds --reset-values --wait --force'],
+      [{ force: true, upgradeAtomic: true }, false, false, '--reset-values --wait --force-replace --server-side=false'],
     ];
     for (const [spec, isInstall, isHelm3, expected] of cases)
       t.equal(deployFlags({ ...base, ...spec }, { isInstall, isHelm3 }).join(' '), expected);
