@@ -2,7 +2,7 @@
  * A Dockerfile that gives files their owners in many ways. The kernel decides the owners of a build by root, and a build
  * by a user without subordinate ids must end with the same ones.
  */
-export const ownersDockerfile = `FROM base
+export const ownersDockerfile = `FROM base AS first
 COPY --chown=7:8 file /from/appended
 COPY --chown=7:8 file /from/moved
 COPY --chown=7:8 file /from/edited
@@ -26,6 +26,8 @@ $b chroot jail /bin/busybox chown 3:4 /absolute
 EOF
 RUN cd /o && busybox cp -a renamed copied && busybox tar -cf - renamed | busybox tar -xf - -C open \\
  && busybox mv renamed/deep/link relinked && stat -c %u:%g moved relinked /bin >seen
+FROM first
+RUN --mount=from=first,source=/o/copied,target=/lib/bound busybox cp -a /lib/bound /o/bound
 USER web
 RUN cd /o/open && touch new && busybox cp -p ../hard kept && busybox chgrp staff new && ! chown 5 new`;
 
@@ -49,6 +51,8 @@ export const expectedOwners: Readonly<Record<string, string>> = {
   '/o/jail/inside': '3:4',
   '/o/copied/deep/file': '5:6',
   '/o/copied/deep/link': '5:6',
+  '/o/bound/deep/file': '5:6',
+  '/o/bound/deep/link': '5:6',
   '/o/open': '0:0',
   '/o/open/id': '101:102',
   '/o/open/directory': '101:102',

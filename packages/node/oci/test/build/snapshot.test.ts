@@ -16,3 +16,17 @@ void t.test("a snapshot deletes the image's files that the container lacks, unle
   t.hasStrict(document, { author: 'me', config: { User: 'web' } });
   await t.rejects(commit('.wh.old'), /cannot begin with/);
 });
+
+void t.test("a snapshot of a container that has only one user keeps the owners of the image's files", async (t) => {
+  const { build } = await openBuilder(t);
+  async function commit(uids: Readonly<Record<string, number>>) {
+    const entries = Object.entries(uids).map(([name, uid]) => ({ name, text: name, uid, gid: uid }));
+    const snapshot = { archive: Readable.from([await packTar(entries)]), mountPoints: [], config: {} };
+    const { files } = await build({ Dockerfile: 'FROM base' }, { snapshot });
+    return Object.keys(uids).map((name) =>
+      [files.get(`/${name}`)?.kind.split(' ').at(-1), files.get(`/${name}`)?.text].join(' '),
+    );
+  }
+  t.strictSame(await commit({ 'etc/group': 5, 'old/file': 5, new: 5 }), ['0:0 etc/group', '7:8 old/file', '5:5 new']);
+  t.strictSame(await commit({ 'etc/group': 0, 'old/file': 5 }), ['0:0 etc/group', '5:5 old/file']);
+});

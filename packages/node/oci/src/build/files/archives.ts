@@ -29,7 +29,7 @@ export interface ListedEntry extends Omit<FileNode, 'content' | 'children'> {
 /** The start and end offsets of the `devmajor` and `devminor` fields in a tar header. */
 export const deviceField = [329, 345] as const;
 
-async function* entriesOf(archive: string): AsyncGenerator<TarEntry> {
+export async function* entriesOf(archive: string): AsyncGenerator<TarEntry> {
   const chunks = readArchive(archive)[Symbol.asyncIterator]();
   try {
     yield* readTar(chunks);

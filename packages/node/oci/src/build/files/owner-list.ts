@@ -4,12 +4,15 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { type Owner, formatOwner, parseOwner, takesAttributes } from '../../layers/recorded-owners.ts';
-import { type FileNode, walkTree } from './tree.ts';
+import { type TreeEntry, walkTree } from './tree.ts';
 
-export function writeOwnerList(file: string, root: FileNode): void {
+/** @param trees the stage's files and those of the step's bind mounts, each with its resolved path */
+export function writeOwnerList(file: string, trees: readonly TreeEntry[]): void {
   let text = '';
-  for (const [path, node] of walkTree(root))
-    if (!takesAttributes(node.type) && node.uid + node.gid > 0) text += `/${path}\0${formatOwner(node)}\0`;
+  for (const [prefix, root] of trees) {
+    for (const [path, node] of walkTree(root, undefined, prefix))
+      if (!takesAttributes(node.type) && node.uid + node.gid > 0) text += `/${path}\0${formatOwner(node)}\0`;
+  }
   writeFileSync(file, text, 'latin1');
 }
 

@@ -8,7 +8,7 @@ import { withOwnerRecord } from '../../layers/recorded-owners.ts';
 import { untar } from '../../layers/unpacking.ts';
 import { instructionError } from '../dockerfile/words.ts';
 import { writeEntries } from '../files/archives.ts';
-import { fileCacheIdentity, resolveInTree, toLatin1, walkTree } from '../files/tree.ts';
+import { type FileNode, fileCacheIdentity, resolveInTree, toLatin1, walkTree } from '../files/tree.ts';
 import { hashCacheKey } from '../stage/cache.ts';
 import { splitAssignment } from '../stage/stage.ts';
 import { notFound, sourceTree } from './copy.ts';
@@ -24,6 +24,8 @@ export interface PlannedMount {
   readonly environment?: readonly (readonly [string, string])[];
   /** A directory that the step must lock for exclusive use while it runs. */
   readonly lock?: string | undefined;
+  /** The target and the files of a bind mount. */
+  readonly files?: { readonly target: string; readonly node: FileNode };
   open(users: UserNamespace): Promise<readonly StepMount[]> | readonly StepMount[];
 }
 
@@ -92,6 +94,7 @@ async function planBind(options: Options, scope: Scope): Promise<PlannedMount> {
   const entries = [['source', node] as const, ...walkTree(node, undefined, 'source')].filter(([, one]) => !one.device);
   return {
     input: hashCacheKey(entries.map(([path, one]) => [path, fileCacheIdentity(one)])),
+    files: { target, node },
     async open(users) {
       const directory = scope.build.cache.newScratch();
       const copies = users.hasOtherUsers

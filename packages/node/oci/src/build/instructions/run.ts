@@ -107,12 +107,14 @@ async function execute(
     mounts.sort((a, b) => a.target.length - b.target.length);
     const workingDirectory = image.config.workingDirectory || '/';
     const ownerList = users.hasOtherUsers ? undefined : join(place.directory, 'owners');
-    if (ownerList !== undefined) writeOwnerList(ownerList, lower);
+    const resolve = (target: string): string => resolveInTree(lower, toLatin1(target)).path;
+    const bound = planned.flatMap(({ files }) => (files ? [[resolve(files.target), files.node] as const] : []));
+    if (ownerList !== undefined) writeOwnerList(ownerList, [['', lower], ...bound]);
     const step = { ...place, layers, argv, environment, user, workingDirectory, mounts, ownerList, hasNetwork, signal };
     const { exitCode, upper } = await runner.run(step);
     if (exitCode !== 0) throw instructionError(`the command did not complete successfully: exit code ${exitCode}`);
     const targets = [...runnerMountPoints, ...mounts.map(({ target }) => target)];
-    const mountPoints = targets.map((target) => resolveInTree(lower, toLatin1(target)).path);
+    const mountPoints = targets.map(resolve);
     const listedOwners = ownerList === undefined ? undefined : readOwnerList(ownerList);
     return readChanges(upper, { lower, mountPoints, users, listedOwners });
   } finally {

@@ -2,7 +2,9 @@
 import { posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { assert } from '@flotilla/base';
-import { blockBytes } from '../../layers/tar.ts';
+import { formatOwner } from '../../layers/recorded-owners.ts';
+import { blockBytes, blockPadding, formatHeader, withOwner } from '../../layers/tar.ts';
+import { type Listing, entriesOf } from '../files/archives.ts';
 import { formatWhiteout } from '../files/changes.ts';
 import { type FileNode, checkName, nodeAt, toLatin1, walkTree } from '../files/tree.ts';
 import type { BuildCache } from './cache.ts';
@@ -27,13 +29,13 @@ export async function stageOfSnapshot(
   { archive, mountPoints, config, author, comment }: ContainerSnapshot,
   { image, cache, created }: { readonly image: Stage; readonly cache: BuildCache; readonly created: string },
 ): Promise<Stage> {
-  const files = await cache.writeLayer(archive);
-  assert(files !== undefined, 'a tar archive has at least its end marker');
-  for (const { path } of (await cache.listingOf(files)).entries) checkName(path);
-  const [before, after] = [
-    await loadStageFiles(image, cache),
-    await loadStageFiles(newStage({ layers: [files] }), cache),
-  ];
+  const [read, before] = [await cache.writeLayer(archive), await loadStageFiles(image, cache)];
+  assert(read !== undefined, 'a tar archive has at least its end marker');
+  const listing = await cache.listingOf(read);
+  for (const { path } of listing.entries) checkName(path);
+  const files = hasLostOwners(listing, before) ? await cache.writeLayer(withOwnersOf(before, listing)) : read;
+  assert(files !== undefined, 'so has its copy');
+  const after = await loadStageFiles(newStage({ layers: [files] }), cache);
   const whiteouts = listDeletions({ before, after }, mountPoints).map(formatWhiteout);
   const deletions =
     whiteouts.length > 0 && (await cache.writeLayer(Readable.from([...whiteouts, Buffer.alloc(2 * blockBytes)])));
@@ -45,6 +47,22 @@ export async function stageOfSnapshot(
     author,
     created,
   });
+}
+
+/** Without subordinate ids, a container sees all files as its own, whoever has them in the image. */
+function hasLostOwners({ entries }: Listing, image: FileNode): boolean {
+  const hasOneOwner = new Set(entries.map(formatOwner)).size === 1;
+  return hasOneOwner && entries.some((entry) => formatOwner(nodeAt(image, entry.path) ?? entry) !== formatOwner(entry));
+}
+
+/** Copies an archive, and gives each path that the image has the image's owner. */
+async function* withOwnersOf(image: FileNode, { archive }: Listing): AsyncGenerator<Buffer> {
+  for await (const entry of entriesOf(archive)) {
+    yield formatHeader(withOwner(entry, (own) => nodeAt(image, entry.path) ?? own));
+    yield* entry.content;
+    yield blockPadding(entry.size);
+  }
+  yield Buffer.alloc(2 * blockBytes);
 }
 
 /** A deleted directory stands for its contents. */
