@@ -18,6 +18,7 @@ import {
   persistentVolumeClaims,
   persistentVolumes,
   pods,
+  withPodLevelDefaults,
 } from '@flotilla/api';
 import { createMemoryServer, keyOf } from '@flotilla/api-client';
 import { foreseeingKinds } from '@flotilla/apiserver';
@@ -141,8 +142,9 @@ const objectsOf = (file: string): readonly KubeObject[] =>
   readManifests(file).map(({ apiVersion, kind, name, object }) => {
     try {
       if (apiVersion === 'v1' && kind === nodes.kind) return nodeOf(object);
-      if (apiVersion === 'v1' && kind === pods.kind) return pods.resource.defaults(decodeObject(pods, object).object);
-      return object as unknown as KubeObject;
+      if (apiVersion !== 'v1' || kind !== pods.kind) return object as unknown as KubeObject;
+      const pod = pods.resource.defaults(decodeObject(pods, object).object);
+      return { ...pod, spec: withPodLevelDefaults(pod.spec) };
     } catch (cause) {
       throw new OperatingError('MANIFEST_INVALID', `${file}: ${kind} ${name}: ${errorMessageOf(cause)}`, { cause });
     }

@@ -38,9 +38,12 @@ function shown(value: unknown): string {
   return json.replaceAll(/[<>&]/gu, (character) => escapes[character] ?? character);
 }
 
+/** The structs whose fields can all be strings. They keep their order, unlike the keys of a map. */
+const structKeys = new Set(['lastTransitionTime', 'uid']);
+
 function isStringMap(value: unknown): value is Readonly<Record<string, string>> {
   if (!isRecord(value)) return false;
-  return Object.values(value).every((item) => typeof item === 'string');
+  return Object.entries(value).every(([key, item]) => typeof item === 'string' && !structKeys.has(key));
 }
 
 function sortedByKey(map: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
@@ -64,6 +67,10 @@ export function requiredField(field: string, detail = ''): FieldError {
 export function invalidField(field: string, value: unknown, detail: string): FieldError {
   return { type: 'FieldValueInvalid', field, message: detailed(`Invalid value: ${shown(value)}`, detail) };
 }
+/** Returns an error like `invalidField` does, for a value that is too long to repeat. */
+export function invalidWithoutValue(field: string, detail: string): FieldError {
+  return { type: 'FieldValueInvalid', field, message: detailed('Invalid value', detail) };
+}
 /** Returns an error like `invalidField` does, for a value whose type does not match the schema of a custom resource. */
 export function wrongType(field: string, value: unknown, detail: string): FieldError {
   return { ...invalidField(field, value, detail), type: 'FieldValueTypeInvalid' };
@@ -85,11 +92,15 @@ export function forbidden(field: string, detail: string): FieldError {
 export function notFound(field: string, value: unknown, detail = ''): FieldError {
   return { type: 'FieldValueNotFound', field, message: detailed(`Not found: ${shown(value)}`, detail) };
 }
-export function tooLong(field: string, maxLength: number): FieldError {
-  return { type: 'FieldValueTooLong', field, message: `Too long: may not be more than ${maxLength} bytes` };
+export function tooLong(field: string, maxLength: number, unit: 'bytes' | 'characters' = 'bytes'): FieldError {
+  return { type: 'FieldValueTooLong', field, message: `Too long: may not be more than ${maxLength} ${unit}` };
 }
 export function tooMany(field: string, actual: number, max: number): FieldError {
-  return { type: 'FieldValueTooMany', field, message: `Too many: ${actual}: must have at most ${max} items` };
+  return {
+    type: 'FieldValueTooMany',
+    field,
+    message: `Too many: ${actual}: must have at most ${max} ${max === 1 ? 'item' : 'items'}`,
+  };
 }
 /** Formats an error as `spec.containers[0].name: Required value`. */
 export function fieldErrorText(error: FieldError): string {

@@ -139,6 +139,9 @@ export {
   revokedNodeKeys,
 } from './kinds/core/node-identity.ts';
 export { certificateSigningRequests } from './kinds/certificates/certificate-signing-request.ts';
+export { clusterTrustBundles } from './kinds/certificates/cluster-trust-bundle.ts';
+export { podCertificateRequests } from './kinds/certificates/pod-certificate-request.ts';
+export { storageVersionMigrations } from './kinds/storagemigration/storage-version-migration.ts';
 export { accessReviewErrors } from './kinds/authorization/access-review-errors.ts';
 export { nodeMetrics, podMetrics } from './kinds/metrics/usage.ts';
 export { ingresses } from './kinds/networking/ingress.ts';
@@ -206,6 +209,7 @@ export {
 export { objectJson } from './protobuf/go-json.ts';
 export { fromKubeApiserver, isProtobuf } from './storage/kube-apiserver.ts';
 export { protobufMaxFields } from './protobuf/wire-reader.ts';
+export { withPodLevelDefaults } from './pod/pod-level-defaults.ts';
 export { batchResources, isBatchPod, productionPriority, qosClassOf } from './pod/qos.ts';
 export type { QosClass } from './pod/qos.ts';
 export { envFieldPaths, fieldPathSubscript } from './pod/validation/env.ts';

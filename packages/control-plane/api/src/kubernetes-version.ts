@@ -1,5 +1,5 @@
 /** The Kubernetes release whose API fields, defaults and validation Flotilla implements. */
-export const kubernetesVersion = { major: 1, minor: 36 } as const;
+export const kubernetesVersion = { major: 1, minor: 37 } as const;
 
 const { major, minor } = kubernetesVersion;
 

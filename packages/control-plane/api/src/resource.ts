@@ -190,7 +190,7 @@ export interface Resource<T extends KubeObject = KubeObject> {
   /** Validates an update, including immutable fields. */
   validateUpdate(object: T, old: T): readonly FieldError[];
   /** Validates a status update. */
-  validateStatusUpdate(object: T, old: T): readonly FieldError[];
+  validateStatusUpdate(object: T, old: T, now: string): readonly FieldError[];
   /** Returns the warnings for the client that writes the object. `old` is undefined on create. */
   warnings(object: T, old: T | undefined): readonly string[];
   readonly strategy: Strategy<T>;

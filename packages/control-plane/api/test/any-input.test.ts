@@ -120,7 +120,11 @@ function live(kind: Kind, object: KubeObject, old: KubeObject): void {
   kind.resource.validate(created);
   kind.resource.warnings(created, undefined);
   kind.resource.validateUpdate(strategy.prepareForUpdate(created, before, '2026-01-01T00:00:00Z'), before);
-  kind.resource.validateStatusUpdate(strategy.prepareForStatusUpdate(object, before, '2026-01-01T00:00:00Z'), before);
+  kind.resource.validateStatusUpdate(
+    strategy.prepareForStatusUpdate(object, before, '2026-01-01T00:00:00Z'),
+    before,
+    '2026-01-01T00:00:00Z',
+  );
   strategy.gracePeriodSeconds(object, undefined);
   buildTable(kind, [kind.fromStored(object), kind.fromStored(created)], {
     metadata: {},

@@ -142,7 +142,7 @@ void t.test(
       'endpoints[0].addresses: Required value: must contain at least 1 address',
     ]);
     t.same(updateProblems(endpointSlices, slice('1.2.3.4'), slice('::1', 'IPv6')), [
-      'addressType: Invalid value: "IPv6": field is immutable',
+      'addressType: Invalid value: null: field is immutable',
     ]);
     t.end();
   },
@@ -177,7 +177,7 @@ const pluralsWith = (test: (strategy: Kind['resource']['strategy']) => boolean):
 void t.test('the update and delete settings of the built-in kinds match the registry strategies of Kubernetes', (t) => {
   t.equal(
     pluralsWith(({ allowUnconditionalUpdate }) => !allowUnconditionalUpdate),
-    'apiservices csidrivers csinodes csistoragecapacities customresourcedefinitions leases mutatingadmissionpolicies mutatingadmissionpolicybindings mutatingwebhookconfigurations poddisruptionbudgets runtimeclasses validatingadmissionpolicies validatingadmissionpolicybindings validatingwebhookconfigurations volumeattachments',
+    'apiservices clustertrustbundles csidrivers csinodes csistoragecapacities customresourcedefinitions devicetaintrules leases mutatingadmissionpolicies mutatingadmissionpolicybindings mutatingwebhookconfigurations podcertificaterequests poddisruptionbudgets podgroups runtimeclasses storageversionmigrations validatingadmissionpolicies validatingadmissionpolicybindings validatingwebhookconfigurations volumeattachments workloads',
   );
   t.equal(
     pluralsWith(({ allowCreateOnUpdate }) => allowCreateOnUpdate),
@@ -185,7 +185,7 @@ void t.test('the update and delete settings of the built-in kinds match the regi
   );
   t.equal(
     pluralsWith(({ deleteAnswer }) => deleteAnswer === 'object'),
-    'csidrivers csinodes deviceclasses namespaces persistentvolumeclaims persistentvolumes pods podtemplates resourceclaims resourceclaimtemplates resourcequotas resourceslices serviceaccounts services storageclasses volumeattachments volumeattributesclasses',
+    'csidrivers csinodes deviceclasses devicetaintrules namespaces persistentvolumeclaims persistentvolumes pods podtemplates resourceclaims resourceclaimtemplates resourcequotas resourceslices serviceaccounts services storageclasses volumeattachments volumeattributesclasses',
   );
   t.equal(
     pluralsWith(({ dependents }) => dependents === 'orphaned'),

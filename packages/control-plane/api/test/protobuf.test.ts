@@ -31,10 +31,14 @@ const definitionSchema = {
   },
 };
 
+const innerTemplate = { name: 'a', schedulingPolicy: { basic: {} } };
+const recursiveTemplate = { ...innerTemplate, compositePodGroupTemplates: [innerTemplate] };
+
 /** Builds a value in which every field of the schema is set. No value is zero, because zero values may be omitted. */
 function fullValue(schema: Schema): unknown {
   switch (schema.type) {
     case 'model':
+      if (schema.name.endsWith('.CompositePodGroupTemplate')) return recursiveTemplate;
       return schema.name.endsWith('.JSONSchemaProps') ? definitionSchema : fullObject(schema);
     case 'list':
       return [fullValue(schema.items), fullValue(schema.items)];

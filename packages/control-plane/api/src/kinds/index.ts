@@ -31,6 +31,8 @@ import { horizontalPodAutoscalers } from './autoscaling/horizontal-pod-autoscale
 import { cronJobs } from './batch/cron-job.ts';
 import { jobs } from './batch/job.ts';
 import { certificateSigningRequests } from './certificates/certificate-signing-request.ts';
+import { clusterTrustBundles } from './certificates/cluster-trust-bundle.ts';
+import { podCertificateRequests } from './certificates/pod-certificate-request.ts';
 import { leases } from './coordination/lease.ts';
 import { bindings } from './core/binding.ts';
 import { componentStatuses } from './core/component-status.ts';
@@ -75,6 +77,7 @@ import {
   volumeAttributesClasses,
 } from './storage/csi.ts';
 import { storageClasses } from './storage/storage-class.ts';
+import { storageVersionMigrations } from './storagemigration/storage-version-migration.ts';
 
 const storedKinds: readonly Kind[] = [
   bindings,
@@ -131,6 +134,9 @@ const storedKinds: readonly Kind[] = [
   validatingAdmissionPolicyBindings,
   validatingWebhookConfigurations,
   certificateSigningRequests,
+  clusterTrustBundles,
+  podCertificateRequests,
+  storageVersionMigrations,
   customResourceDefinitions,
   apiServices,
   flowSchemas,

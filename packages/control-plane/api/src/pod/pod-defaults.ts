@@ -17,9 +17,7 @@ import type {
   VolumeProjection,
 } from '../object.ts';
 import { withRoundedLists } from '../amounts.ts';
-import { isHugePages } from '../validation/resource-names.ts';
 import { defaultClaimSpec, defaultSources } from '../volume/defaults.ts';
-import { totalLimits, totalRequests } from './total-requests.ts';
 
 /** Default mode of the files in a volume: 0644, which is readable by everyone and writable by the owner. */
 const fileMode = 420;
@@ -233,33 +231,6 @@ function withHostPorts({ ports, ...container }: Container): Container {
   };
 }
 
-const sharedByPod: readonly string[] = ['cpu', 'memory'];
-
-/**
- * Defaults the pod-level huge page limits to the total limits of the containers, because huge pages cannot be
- * overcommitted. This applies only if the pod sets pod-level resources.
- */
-function withPodHugePages(spec: PodSpec): PodSpec {
-  const { limits, requests } = spec.resources ?? {};
-  if (!limits && !requests) return spec;
-  const pages = Object.entries(totalLimits(spec)).filter(([name]) => isHugePages(name) && !requests?.[name]);
-  if (pages.length === 0) return spec;
-  return { ...spec, resources: { ...spec.resources, limits: { ...Object.fromEntries(pages), ...limits } } };
-}
-
-/**
- * Defaults the pod-level requests of a pod with pod-level limits: to the total requests of the containers, or to the
- * pod-level limit if no container requests the resource.
- */
-function withPodRequests(spec: PodSpec): PodSpec {
-  const { limits } = spec.resources ?? {};
-  if (!limits || Object.keys(limits).length === 0) return spec;
-  const ofContainers = Object.entries(totalRequests(spec)).filter(([name]) => sharedByPod.includes(name));
-  const ofPod = Object.entries(limits).filter(([name]) => sharedByPod.includes(name) || isHugePages(name));
-  const requests = { ...Object.fromEntries([...ofPod, ...ofContainers]), ...spec.resources?.requests };
-  return { ...spec, resources: { ...spec.resources, requests } };
-}
-
 /**
  * Applies the defaults that pods get but pod templates do not. In a template, these values would look as if the user
  * had set them.
@@ -270,13 +241,12 @@ export function defaultPodOnly(spec: PodSpec): PodSpec {
     return { ...(spec.hostNetwork === true ? withHostPorts(container) : container), resources };
   };
   const { terminationGracePeriodSeconds: grace = 0 } = spec;
-  const completed = {
+  return {
     ...withDefaults({ enableServiceLinks: true }, spec),
     ...(grace < 0 && { terminationGracePeriodSeconds: 1 }),
     containers: spec.containers.map(defaulted),
     ...(spec.initContainers && { initContainers: spec.initContainers.map(defaulted) }),
   };
-  return withPodRequests(withPodHugePages(completed));
 }
 
 /**

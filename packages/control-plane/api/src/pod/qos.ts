@@ -4,6 +4,7 @@
  */
 import type { Pod, PodSpec, ResourceList } from '../object.ts';
 import { compareQuantities, parseQuantity } from '../units/quantity.ts';
+import { hasPodLevelResources } from './pod-level-defaults.ts';
 
 export type QosClass = 'Guaranteed' | 'Burstable' | 'BestEffort';
 
@@ -20,9 +21,10 @@ function amounts(list: ResourceList | undefined): ReadonlyMap<string, string> {
  * Returns the QoS class of a pod: Guaranteed if every container has CPU and memory limits equal to its requests,
  * BestEffort if there are no CPU or memory requests or limits, and otherwise Burstable.
  */
-export function qosClassOf({ containers, initContainers = [], resources: ofPod }: PodSpec): QosClass {
+export function qosClassOf(spec: PodSpec): QosClass {
+  const { containers, initContainers = [] } = spec;
   // Pod-level resources, if set, are used instead of the resources of the containers.
-  const all = (ofPod ? [{ resources: ofPod }] : [...containers, ...initContainers]).map(({ resources }) => ({
+  const all = (hasPodLevelResources(spec) ? [spec] : [...containers, ...initContainers]).map(({ resources }) => ({
     requests: amounts(resources?.requests),
     limits: amounts(resources?.limits),
   }));

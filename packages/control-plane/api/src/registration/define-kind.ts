@@ -88,7 +88,7 @@ export interface KindDefinition<T extends KubeObject> {
   validate?(object: T): readonly FieldError[];
   /** Validates everything but metadata on update. Default: `validate`. */
   validateUpdate?(object: T, old: T): readonly FieldError[];
-  validateStatusUpdate?(object: T, old: T): readonly FieldError[];
+  validateStatusUpdate?(object: T, old: T, now: string): readonly FieldError[];
   /** Returns the warnings for the client that writes the object. `old` is undefined on create. */
   warnings?(object: T, old: T | undefined): readonly string[];
   /** Whether an update increments `metadata.generation`. A kind without this function has no generation. */
@@ -217,9 +217,9 @@ function resourceOf<T extends KubeObject>(definition: KindDefinition<T>, version
       ...validateMetadataUpdate(object.metadata, old.metadata, updateRules),
       ...((definition.validateUpdate ?? definition.validate)?.(object, old) ?? []),
     ],
-    validateStatusUpdate: (object, old) => [
+    validateStatusUpdate: (object, old, now) => [
       ...validateMetadataUpdate(object.metadata, old.metadata, statusRules),
-      ...(definition.validateStatusUpdate?.(object, old) ?? []),
+      ...(definition.validateStatusUpdate?.(object, old, now) ?? []),
     ],
     warnings: (object, old) => [
       ...(takesPlainFinalizers ? finalizerWarnings(object.metadata, old?.metadata) : []),

@@ -26,7 +26,7 @@ function conditionErrors(condition: Condition, path: string): readonly FieldErro
 export function validateConditions(conditions: readonly Condition[] | undefined, path: string): readonly FieldError[] {
   const again = findRepeatedIndexes(conditions, ({ type }) => type);
   return checkEach(conditions, path, (condition, at, index) => [
-    ...(again.has(index) ? [duplicateField(`${at}.type`, condition.type)] : []),
+    ...(again.has(index) ? [duplicateField(at, condition.type)] : []),
     ...conditionErrors(condition, at),
   ]);
 }

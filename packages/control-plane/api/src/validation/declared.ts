@@ -18,13 +18,16 @@ export function unionErrors<T extends object>(
   return [invalidField(field, `{${given.join(', ')}}`, `must specify exactly one of: ${names}`)];
 }
 
+/** Rejects a change to a field, without repeating its value. */
+export function changeErrors(field: string, value: unknown, old: unknown): readonly FieldError[] {
+  return deepEqual(value, old) ? [] : [invalidField(field, null, 'field is immutable')];
+}
+
 /** Rejects a change to any of the fields `names` of the struct at `path`. */
 export function changedFieldErrors<T>(
   path: string,
   { value, old }: { readonly value: T; readonly old: T },
   names: readonly (keyof T & string)[],
 ): readonly FieldError[] {
-  return names
-    .filter((name) => !deepEqual(value[name], old[name]))
-    .map((name) => invalidField(`${path}.${name}`, null, 'field is immutable'));
+  return names.flatMap((name) => changeErrors(`${path}.${name}`, value[name], old[name]));
 }

@@ -48,10 +48,12 @@ export function validateAnnotations(annotations: StringMap | undefined, path: st
 function validateOwner(owner: OwnerReference, path: string): readonly FieldError[] {
   const parts = owner.apiVersion.split('/');
   const version = parts.length > 2 ? '' : parts.at(-1);
-  const empty = (['kind', 'name', 'uid'] as const).filter((key) => owner[key] === '');
+  const empty = (['apiVersion', 'kind', 'name', 'uid'] as const).filter((key) => owner[key] === '');
   return [
-    ...(version === '' ? [invalidField(`${path}.apiVersion`, owner.apiVersion, 'version must not be empty')] : []),
-    ...empty.map((key) => invalidField(`${path}.${key}`, '', 'must not be empty')),
+    ...(version === '' && owner.apiVersion !== ''
+      ? [invalidField(`${path}.apiVersion`, owner.apiVersion, 'must be <group>/<version> or <version>')]
+      : []),
+    ...empty.map((key) => requiredField(`${path}.${key}`, 'must not be empty')),
     ...(owner.apiVersion === 'v1' && owner.kind === 'Event'
       ? [invalidField(path, owner, '/v1, Kind=Event is disallowed from being an owner')]
       : []),
@@ -71,7 +73,7 @@ function validateOwners(owners: readonly OwnerReference[], path: string): readon
           ),
         ]
       : [];
-  return [...collectErrors(owners, (owner) => validateOwner(owner, path)), ...clash];
+  return [...collectErrors(owners, (owner, index) => validateOwner(owner, `${path}[${index}]`)), ...clash];
 }
 
 const ownFinalizers = ['kubernetes', 'orphan', 'foregroundDeletion'];

@@ -317,7 +317,7 @@ function replacement(
       case 'object':
         return [...resource.validateUpdate(object, stored), ...(target.kind.validateVersion?.(object, stored) ?? [])];
       case 'status':
-        return resource.validateStatusUpdate(object, stored);
+        return resource.validateStatusUpdate(object, stored, timestamp(dependencies.clock.wallMs()));
       case 'none':
         return [];
       default:

@@ -1,7 +1,7 @@
 /**
  * Records the responses of Kubernetes into the transcript files. Run `node
  * packages/control-plane/api/dist-test/rules/record.js PROGRAM FILE…`, where PROGRAM is the result of `go
- * build` in `test/rules/kubernetes`, which takes a few minutes. Then review the changes as a diff.
+ * build ./rules` in `tools/programs/upstream`, which takes a few minutes. Then review the changes as a diff.
  */
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';

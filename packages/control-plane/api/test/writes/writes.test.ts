@@ -277,7 +277,7 @@ const rows: readonly Row[] = [
     'server-side apply decodes and validates the metadata of a custom resource',
     widget,
     { verb: 'apply', body: { ...widget, metadata: { name: 'a', ownerReferences: [{}] } } },
-    /ownerReferences.apiVersion: Invalid value: ""/u,
+    /ownerReferences\[0\].apiVersion: Required value/u,
   ],
   [
     'server-side apply rejects a configuration with managedFields, even as an empty list',

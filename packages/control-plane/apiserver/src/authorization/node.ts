@@ -10,10 +10,12 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
+  type PodCertificateRequest,
   type ResourceSlice,
   type VolumeAttachment,
   persistentVolumeClaims,
   persistentVolumes,
+  podCertificateRequests,
   pods,
   resourceSlices,
   volumeAttachments,
@@ -42,7 +44,7 @@ export function nodeMode(options: NodeModeOptions): AuthorizationMode {
   const { rules } = options;
   const judges = createJudges(nodeRelations(options));
   return {
-    kinds: [pods, persistentVolumeClaims, persistentVolumes, volumeAttachments, resourceSlices],
+    kinds: [pods, persistentVolumeClaims, persistentVolumes, volumeAttachments, resourceSlices, podCertificateRequests],
     decide(user, attributes) {
       const node = nodeNameOf(user);
       if (node === undefined) return unknown;
@@ -118,6 +120,22 @@ function selects({ fieldSelector = [] }: ResourceAttributes, label: string, node
   return fieldSelector.some((one) => one.label === label && one.equal && one.value === node);
 }
 
+function certificateJudge(found: ReturnType<typeof nodeRelations>['found']): Judge {
+  const ownRequest = single(
+    ['get'],
+    (node, { namespace, name }) =>
+      found<PodCertificateRequest>(podCertificateRequests, name, namespace)?.spec.nodeName === node,
+  );
+  return (node, at) => {
+    if (at.subresource !== '') return not('nodes may not access the status subresource of PodCertificateRequests');
+    if (at.verb === 'get') return ownRequest(node, at);
+    if (at.verb === 'create') return allowed;
+    if (!read.includes(at.verb)) return not(`nodes may not ${at.verb} podcertificaterequests`);
+    if (selects(at, 'spec.nodeName', node)) return allowed;
+    return not('can only list/watch podcertificaterequests with nodeName field selector');
+  };
+}
+
 /**
  * Returns the authorization check for each resource that needs more than the static rules, keyed by `resource.group`.
  */
@@ -185,6 +203,7 @@ function createJudges({
       }
       return single(own, (_, { name }) => found<ResourceSlice>(resourceSlices, name)?.spec.nodeName === node)(node, at);
     },
+    'podcertificaterequests.certificates.k8s.io': certificateJudge(found),
     nodes: (node, { verb, subresource, name }) => {
       if (subresource === 'status') return ['update', 'patch'].includes(verb) ? allowed : unknown;
       if (subresource !== '') return unknown;

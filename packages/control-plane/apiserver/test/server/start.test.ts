@@ -21,7 +21,7 @@ t.test('the API server serves /healthz, /livez, /readyz and /version', async (t)
     t.equal((await client.get(path)).text, 'ok', path);
   t.match((await client.get('/readyz?verbose')).text, '[+]etcd ok');
   t.equal((await client.get('/readyz/constructor')).code, 404);
-  t.match((await client.get('/version')).json, { major: '1', minor: '36' });
+  t.match((await client.get('/version')).json, { major: '1', minor: '37' });
 });
 
 t.test('the API server recreates a deleted system namespace', async (t) => {

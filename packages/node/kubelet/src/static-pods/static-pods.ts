@@ -7,7 +7,15 @@ import { createHash } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseYaml } from '@flotilla/base/parse-yaml';
-import { decodeObject, pods, timestamp, type Pod, mirrorPodAnnotation, withAppArmorFields } from '@flotilla/api';
+import {
+  decodeObject,
+  pods,
+  timestamp,
+  type Pod,
+  mirrorPodAnnotation,
+  withAppArmorFields,
+  withPodLevelDefaults,
+} from '@flotilla/api';
 import { errorMessageOf, sleep, type Clock, type Logger, stringifyExactJson } from '@flotilla/base';
 import { readTextFile } from '@flotilla/base/text-file';
 import { watchDirectory } from '@flotilla/cri';
@@ -90,7 +98,7 @@ export function readStaticPod(text: string, { nodeName, clock }: Pick<StaticPods
     },
     // Tolerate all NoExecute taints, because a static pod must keep running whatever the state of its node.
     spec: {
-      ...spec,
+      ...withPodLevelDefaults(spec),
       nodeName,
       tolerations: [...(spec.tolerations ?? []), { operator: 'Exists', effect: 'NoExecute' }],
     },

@@ -69,7 +69,7 @@ function actionErrors(chosen: readonly string[] = []): readonly FieldError[] {
       ...(again.has(index) ? [duplicateField(at, action)] : []),
     ]),
     ...(chosen.includes('Deny') && chosen.includes('Warn') ? [invalidField(path, chosen, twice)] : []),
-    ...(chosen.length === 0 ? [requiredField(path, 'at least one validation action is required')] : []),
+    ...(chosen.length === 0 ? [requiredField(path)] : []),
   ];
 }
 

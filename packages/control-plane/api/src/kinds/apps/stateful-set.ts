@@ -1,10 +1,10 @@
 /** Defines the StatefulSet kind, whose pods have stable names and their own PersistentVolumeClaims. */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { type FieldError, forbidden, invalidField } from '../../field-error.ts';
+import { type FieldError, invalidField } from '../../field-error.ts';
 import { parsePercent } from '../../int-or-percent.ts';
 import type { PersistentVolumeClaim, PodTemplateSpec, StatefulSet, StatefulSetSpec } from '../../object.ts';
-import { whenFieldChanged, deepEqual } from '../../object-rules.ts';
+import { whenFieldChanged } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validation/template.ts';
@@ -17,6 +17,7 @@ import {
   nonNegative,
   optionalFormatted,
 } from '../../validation/checks.ts';
+import { checkImmutable } from '../../validation/metadata.ts';
 import { dnsLabelProblems } from '../../validation/names.ts';
 import { validateClaimSpec } from '../../volume/claim-spec.ts';
 import { scaleSubresource } from '../../write/scale.ts';
@@ -51,7 +52,8 @@ function defaultStatefulSet(object: StatefulSet): StatefulSet {
       persistentVolumeClaimRetentionPolicy: retention,
       updateStrategy: {
         type: type ?? 'RollingUpdate',
-        rollingUpdate: isRolling && rollingUpdate ? withDefaults({ partition: 0 }, rollingUpdate) : rollingUpdate,
+        rollingUpdate:
+          isRolling && rollingUpdate ? withDefaults({ partition: 0, maxUnavailable: 1 }, rollingUpdate) : rollingUpdate,
       },
       template: defaultPodTemplate(spec.template),
       ...(spec.volumeClaimTemplates && { volumeClaimTemplates: spec.volumeClaimTemplates.map(defaultClaim) }),
@@ -122,26 +124,14 @@ function validateNewStatefulSet({ spec }: StatefulSet): readonly FieldError[] {
   ];
 }
 
-/** The fields of a StatefulSet's spec that an update may change. All other fields are immutable. */
-const changeable = [
-  'replicas',
-  'ordinals',
-  'template',
-  'updateStrategy',
-  'revisionHistoryLimit',
-  'persistentVolumeClaimRetentionPolicy',
-  'minReadySeconds',
-] as const;
-
-function fixed(spec: StatefulSetSpec): unknown {
-  const names: ReadonlySet<string> = new Set(changeable);
-  return Object.fromEntries(Object.entries(spec).filter(([name]) => !names.has(name)));
+function fixedFieldErrors({ spec }: StatefulSet, { spec: old }: StatefulSet): readonly FieldError[] {
+  return [
+    ...checkImmutable('spec.selector', spec.selector, old.selector),
+    ...checkImmutable('spec.volumeClaimTemplates', spec.volumeClaimTemplates ?? [], old.volumeClaimTemplates ?? []),
+    ...checkImmutable('spec.serviceName', spec.serviceName ?? '', old.serviceName ?? ''),
+    ...checkImmutable('spec.podManagementPolicy', spec.podManagementPolicy, old.podManagementPolicy),
+  ];
 }
-
-const changeText = `updates to statefulset spec for fields other than ${changeable
-  .slice(0, -1)
-  .map((name) => `'${name}'`)
-  .join(', ')} and 'minReadySeconds' are forbidden`;
 
 const templateWarnings = workloadWarnings<StatefulSet>('spec.template', ({ spec }) => spec.template, {
   namesPods: false,
@@ -170,10 +160,7 @@ export const statefulSets = defineKind<StatefulSet>({
   ],
   defaults: defaultStatefulSet,
   validate: (object) => [...validateStatefulSet(object), ...validateNewStatefulSet(object)],
-  validateUpdate: (object, old) => [
-    ...validateStatefulSet(object),
-    ...(deepEqual(fixed(object.spec), fixed(old.spec)) ? [] : [forbidden('spec', changeText)]),
-  ],
+  validateUpdate: (object, old) => [...validateStatefulSet(object), ...fixedFieldErrors(object, old)],
   validateStatusUpdate: ({ status }, old) => replicaCountErrors(status, old.status),
   warnings: (object, old) => [
     ...templateWarnings(object, old),

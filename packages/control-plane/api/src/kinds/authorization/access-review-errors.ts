@@ -38,14 +38,10 @@ function selectorErrors(
 
 function questionErrors({ spec }: SubjectAccessReview): readonly FieldError[] {
   const { resourceAttributes: resource, nonResourceAttributes: path } = spec;
-  if (!resource) {
-    const one = 'exactly one of nonResourceAttributes or resourceAttributes must be specified';
-    return path ? [] : [invalidField('spec.resourceAttributes', null, one)];
-  }
+  const one = 'exactly one of nonResourceAttributes or resourceAttributes must be specified';
+  if (!resource) return path ? [] : [invalidField('spec', null, one)];
   return [
-    ...(path
-      ? [invalidField('spec.nonResourceAttributes', path, 'cannot be specified in combination with resourceAttributes')]
-      : []),
+    ...(path ? [invalidField('spec', path, one)] : []),
     ...selectorErrors(resource.fieldSelector, 'fieldSelector'),
     ...selectorErrors(resource.labelSelector, 'labelSelector'),
   ];

@@ -211,8 +211,8 @@ export function validateAutoscaler({ spec }: Autoscaler, old?: Autoscaler): read
   const field = 'spec.maxReplicas';
   const isDrivenFromOutside = metrics?.some(({ type }) => type === 'Object' || type === 'External') === true;
   return [
-    ...(minReplicas < 1 ? [invalidField('spec.minReplicas', minReplicas, 'must be greater than or equal to 1')] : []),
-    ...(maxReplicas === 0 ? [requiredField(field, 'must be set and greater than 0')] : []),
+    ...(minReplicas < 0 ? [invalidField('spec.minReplicas', minReplicas, 'must be greater than or equal to 0')] : []),
+    ...(maxReplicas === 0 ? [requiredField(field)] : []),
     ...(maxReplicas < 0 ? [invalidField(field, maxReplicas, 'must be greater than or equal to 1')] : []),
     ...(maxReplicas < minReplicas
       ? [invalidField(field, maxReplicas, 'must be greater than or equal to `minReplicas`')]

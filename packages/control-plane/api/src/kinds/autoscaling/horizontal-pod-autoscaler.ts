@@ -5,6 +5,7 @@
 import type { autoscalingV2 } from '../../object.ts';
 import { ageColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
+import { whenFieldChanged } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
@@ -102,4 +103,5 @@ export const horizontalPodAutoscalers = defineKind<Autoscaler>({
   defaults: defaultAutoscaler,
   validate: validateAutoscaler,
   validateStatusUpdate: validateAutoscalerStatus,
+  raisesGeneration: whenFieldChanged('spec'),
 });

@@ -105,23 +105,17 @@ export function validateJobSpec(spec: JobSpec, path: string): readonly FieldErro
  * Checks that the generated pod labels and selector belong to this Job. A manifest that was copied from another Job
  * still has that Job's labels, and would adopt its pods.
  */
-function ownLabelErrors({ metadata, spec }: Job, old: Job | undefined): readonly FieldError[] {
+function ownLabelErrors({ metadata, spec }: Job): readonly FieldError[] {
   if (spec.manualSelector === true || !spec.selector) return [];
   const { labels = {} } = spec.template.metadata ?? {};
   const expected = labelsOfPods(metadata);
-  // A Job that was created before Kubernetes 1.27 lacks the labels with the `batch.kubernetes.io/` prefix, so an update
-  // need not add them.
-  const isNeeded = ([name]: readonly [string, string]): boolean =>
-    !old || !name.includes('/') || old.spec.template.metadata?.labels?.[name] !== undefined;
   return [
-    ...Object.entries(expected)
-      .filter(isNeeded)
-      .flatMap(([name, value]) => {
-        const field = `spec.template.metadata.labels[${name}]`;
-        if (labels[name] === value) return [];
-        const detail = `must be '${value}'`;
-        return labels[name] === undefined ? [requiredField(field, detail)] : [invalidField(field, labels, detail)];
-      }),
+    ...Object.entries(expected).flatMap(([name, value]) => {
+      const field = `spec.template.metadata.labels[${name}]`;
+      if (labels[name] === value) return [];
+      const detail = `must be '${value}'`;
+      return labels[name] === undefined ? [requiredField(field, detail)] : [invalidField(field, labels, detail)];
+    }),
     ...(matchesLabels(compileLabelSelector(spec.selector), expected)
       ? []
       : [invalidField('spec.selector', spec.selector, '`selector` not auto-generated')]),
@@ -135,7 +129,7 @@ export function validateJob(job: Job, old?: Job): readonly FieldError[] {
   const lastPod = `${metadata.name}-${completions - 1}`;
   const isNameless = spec.completionMode === 'Indexed' && completions > 0 && dnsLabelProblems(lastPod).length > 0;
   return [
-    ...ownLabelErrors(job, old),
+    ...(old ? [] : ownLabelErrors(job)),
     ...validateJobSpec(spec, 'spec'),
     ...(selector ? validateLabelSelector(selector, 'spec.selector') : [requiredField('spec.selector')]),
     ...(selector && matchesLabels(compileLabelSelector(selector), labels ?? {})

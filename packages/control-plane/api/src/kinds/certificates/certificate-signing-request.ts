@@ -9,18 +9,11 @@ import { validateMetadataUpdate } from '../../validation/metadata.ts';
 import { pathSegmentProblems } from '../../validation/names.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { humanDuration } from '../../units/duration.ts';
-import {
-  type FieldError,
-  duplicateField,
-  invalidField,
-  requiredField,
-  notSupported,
-  tooLong,
-} from '../../field-error.ts';
+import { type FieldError, duplicateField, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import type { CertificateSigningRequest } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { checkEach, findRepeatedIndexes } from '../../validation/checks.ts';
-import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
+import { signerNameErrors } from '../../validation/signers.ts';
 import { findSigningRequestCondition, datedConditions, signedStatus, statusErrors } from './request-status.ts';
 import { requestProblem } from './signing-request.ts';
 
@@ -68,38 +61,11 @@ const usages: readonly string[] = [
 ];
 const shortestSeconds = 600;
 
-function labelErrors(path: string, part: string, check: (label: string) => readonly string[]): readonly FieldError[] {
-  const wrong = part.split('.').find((label) => check(label).length > 0);
-  if (wrong === undefined) return [];
-  return check(wrong).map((problem) =>
-    invalidField(path, part, `validating label ${JSON.stringify(wrong)}: ${problem}`),
-  );
-}
-
-const signerDomainMaxLength = 253;
-const signerMaxLength = 571;
-
 function signerErrors(name: string): readonly FieldError[] {
   const path = 'spec.signerName';
-  const [domain = '', signer, ...more] = name.split('/');
-  if (name === '') return [requiredField(path)];
-  if (name === 'kubernetes.io/legacy-unknown') {
-    return [invalidField(path, name, 'the legacy signerName is not allowed via this API version')];
-  }
-  if (signer === undefined || more.length > 0) {
-    return [
-      invalidField(path, name, "must be a fully qualified domain and path of the form 'example.com/signer-name'"),
-    ];
-  }
-  return [
-    ...(domain.length > signerDomainMaxLength ? [tooLong(path, signerDomainMaxLength)] : []),
-    ...(name.length > signerMaxLength ? [tooLong(path, signerMaxLength)] : []),
-    ...labelErrors(path, domain, dnsLabelProblems),
-    ...(domain.includes('.')
-      ? []
-      : [invalidField(path, domain, 'should be a domain with at least two segments separated by dots')]),
-    ...labelErrors(path, signer, dnsSubdomainProblems),
-  ];
+  return name === 'kubernetes.io/legacy-unknown'
+    ? [invalidField(path, name, 'the legacy signerName is not allowed via this API version')]
+    : signerNameErrors(path, name);
 }
 
 function validateRequest({ spec }: CertificateSigningRequest): readonly FieldError[] {

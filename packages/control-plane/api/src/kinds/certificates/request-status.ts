@@ -11,6 +11,12 @@ import { certificateProblem } from './signing-request.ts';
 type Condition = CertificateSigningRequestCondition;
 
 const decisions: readonly string[] = ['Approved', 'Denied'];
+const decisionItems = decisions.map((type) => `conditions[{"type": "${type}"}]`);
+const bothDecisions = invalidField(
+  'status.conditions',
+  `{${decisionItems.join(', ')}}`,
+  `must specify at most one of: ${decisionItems.map((item) => `\`${item}\``).join(', ')}`,
+);
 /** The condition types that are either True or absent. They are never False, and cannot be removed. */
 const verdicts: readonly string[] = [...decisions, 'Failed'];
 
@@ -82,9 +88,7 @@ function conditionErrors(conditions: readonly Condition[] | undefined): readonly
   return checkEach(conditions, 'status.conditions', ({ type, status }, path, index) => [
     ...notEmpty(`${path}.type`, type),
     ...requireOneOf(`${path}.status`, status, verdicts.includes(type) ? ['True'] : ['False', 'True', 'Unknown']),
-    ...(decisions.includes(type) && type !== first?.type
-      ? [invalidField('status.conditions', type, 'Approved and Denied conditions are mutually exclusive')]
-      : []),
+    ...(decisions.includes(type) && type !== first?.type ? [bothDecisions] : []),
     ...(again.has(index) ? [duplicateField(`${path}.type`, type)] : []),
   ]);
 }

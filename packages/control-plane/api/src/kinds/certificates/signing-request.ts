@@ -2,7 +2,7 @@
  * Parses and validates PKCS #10 certificate requests. A valid request is PEM encoded, well formed, and signed with the
  * private key that matches its public key.
  */
-import { X509Certificate, constants, createPublicKey, verify } from 'node:crypto';
+import { type KeyObject, X509Certificate, constants, createPublicKey, verify } from 'node:crypto';
 import { errorMessageOf } from '@flotilla/base';
 
 /** Returns the decoded content of the first PEM block of the given type, or undefined if there is none. */
@@ -119,6 +119,50 @@ export function requestProblem(request: string): string | undefined {
     return undefined;
   } catch (error) {
     return errorMessageOf(error);
+  }
+}
+
+/** Returns true if a DER-encoded certificate request is signed with its own key. */
+export function isSelfSigned(der: Buffer): boolean {
+  try {
+    checkSignature(der);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Returns the public key of a DER-encoded certificate request, or undefined if the request is malformed. */
+export function requestedKey(der: Buffer): KeyObject | undefined {
+  try {
+    const [request, ...rest] = elements(der);
+    const [info] = request && rest.length === 0 ? elements(request.content) : [];
+    const key = info && elements(info.content)[2];
+    return key && createPublicKey({ key: key.whole, format: 'der', type: 'spki' });
+  } catch {
+    return undefined;
+  }
+}
+
+const extensionsTag = 0xa3;
+const basicConstraintsId = '551d13';
+
+/**
+ * Returns true if the basic constraints of a DER-encoded certificate say that it is a CA. Node's `X509Certificate.ca`
+ * also asks for the key usage, which Kubernetes does not.
+ */
+export function hasCaBit(der: Buffer): boolean {
+  const inside = (outer: Element | undefined): readonly Element[] => (outer ? elements(outer.content) : []);
+  try {
+    const [content] = inside(elements(der)[0]);
+    const [extensions] = inside(inside(content).find(({ tag }) => tag === extensionsTag));
+    const constraints = inside(extensions)
+      .map(inside)
+      .find(([id]) => id?.content.toString('hex') === basicConstraintsId);
+    const [flag] = inside(inside(constraints?.at(-1))[0]);
+    return flag?.whole.toString('hex') === '0101ff';
+  } catch {
+    return false;
   }
 }
 

@@ -144,7 +144,7 @@ function validateNodeUpdate(object: Node, { spec: old }: Node): readonly FieldEr
       ? [forbidden('spec.podCIDRs', 'node updates may not change podCIDR except from "" to valid')]
       : []),
     ...((old.providerID ?? '') !== '' && old.providerID !== providerID
-      ? [forbidden('spec.providerID', 'node updates may not change providerID except from "" to valid')]
+      ? [invalidField('spec.providerID', null, `field cannot be ${providerID ? 'modified' : 'cleared'} once set`)]
       : []),
     ...(externalID === old.externalID ? [] : [forbidden('spec.externalID', 'may not be updated')]),
   ];

@@ -2,6 +2,7 @@
 import type { Pod, PodStatus } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { defaultPodOnly, defaultPodSpec, defaultPodStatus } from '../../pod/pod-defaults.ts';
+import { withPodLevelDefaults } from '../../pod/pod-level-defaults.ts';
 import { isFinished } from '../../pod/phase.ts';
 import { podColumns } from '../../pod/pod-columns.ts';
 import { qosClassOf } from '../../pod/qos.ts';
@@ -70,7 +71,15 @@ function withUnreported(status: PodStatus, old: PodStatus): PodStatus {
     const before = condition.observedGeneration ? undefined : observed.get(condition.type);
     return before ? { ...condition, observedGeneration: before } : condition;
   });
-  return { ...status, qosClass, ...(observedGeneration && { observedGeneration }), ...(conditions && { conditions }) };
+  const { resourceClaimStatuses, extendedResourceClaimStatus } = old;
+  return {
+    ...(resourceClaimStatuses && { resourceClaimStatuses }),
+    ...(extendedResourceClaimStatus && { extendedResourceClaimStatus }),
+    ...status,
+    qosClass,
+    ...(observedGeneration && { observedGeneration }),
+    ...(conditions && { conditions }),
+  };
 }
 
 function validatePod({ metadata, spec }: Pod): readonly FieldError[] {
@@ -163,7 +172,13 @@ export const pods = defineKind<Pod>({
   strategy: {
     deleteAnswer: 'object',
     preparationWarnings: copiedAppArmorWarnings,
-    prepareForCreate: (object) => ({ ...withAppArmorFields(withSelectedLabels(object)), status: firstStatus(object) }),
+    prepareForCreate(object) {
+      const pod = { ...object, spec: withPodLevelDefaults(object.spec) };
+      return { ...withAppArmorFields(withSelectedLabels(pod)), status: firstStatus(pod) };
+    },
+    // A client that does not know pod-level resources leaves them out.
+    prepareForUpdate: (object, { spec: { resources } }) =>
+      resources && !object.spec.resources ? { ...object, spec: { ...object.spec, resources } } : object,
     // A status write, such as a kubelet's, cannot change owner references or begin a deletion.
     statusKeeps: [
       ['metadata', 'ownerReferences'],

@@ -1,11 +1,12 @@
 /**
- * Implements the `pods/resize` subresource, which changes the CPU and memory requests and limits of the containers in a
- * running pod.
+ * Implements the `pods/resize` subresource, which changes the CPU and memory requests and limits of a running pod and of
+ * its containers.
  */
 import type { Container, Pod, PodSpec } from '../../object.ts';
 import { isMirrorPod } from '../../pod/annotations.ts';
 import { forbidden, invalidField, type FieldError } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
+import { hasPodLevelResources, withPodLevelDefaults } from '../../pod/pod-level-defaults.ts';
 import { qosClassOf } from '../../pod/qos.ts';
 import type { Part } from '../../resource.ts';
 import { checkEach } from '../../validation/checks.ts';
@@ -31,7 +32,7 @@ function resized(old: readonly Container[], sent: readonly Container[]): readonl
  * Returns the resource settings of a container that a resize may not change: resources other than CPU and memory,
  * claims, and the resize policy.
  */
-function fixedPart({ resources, resizePolicy = [] }: Container): unknown {
+function fixedPart({ resources, resizePolicy = [] }: Pick<Container, 'resources' | 'resizePolicy'>): unknown {
   const without = (side: (typeof sides)[number]) =>
     Object.fromEntries(
       Object.entries(resources?.[side] ?? {}).filter(([name]) => !resizable.some((one) => one === name)),
@@ -52,10 +53,21 @@ function orderErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
   });
 }
 
-function removalErrors({ resources }: Container, old: Container, path: string): readonly FieldError[] {
+function removalErrors(
+  { resources }: Container | PodSpec,
+  old: Container | PodSpec,
+  path: string,
+): readonly FieldError[] {
   return sides.flatMap((side) => {
     const isRemoved = Object.keys(old.resources?.[side] ?? {}).some((name) => resources?.[side]?.[name] === undefined);
-    return isRemoved ? [forbidden(`${path}.resources.${side}`, `resource ${side} cannot be removed`)] : [];
+    return isRemoved
+      ? [
+          forbidden(
+            `${path}.resources.${side}`,
+            `${path === 'spec' ? 'pod-level ' : ''}resource ${side} cannot be removed`,
+          ),
+        ]
+      : [];
   });
 }
 
@@ -79,6 +91,15 @@ function initContainerErrors(container: Container, old: Container, path: string)
   ];
 }
 
+function podLevelErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
+  if (!hasPodLevelResources(spec) && !hasPodLevelResources(old)) return [];
+  const isFixed = deepEqual(fixedPart(spec), fixedPart(old));
+  return [
+    ...removalErrors(spec, old, 'spec'),
+    ...(isFixed ? [] : [forbidden('spec', 'only cpu and memory resources are mutable at pod-level')]),
+  ];
+}
+
 function changeErrors(spec: PodSpec, old: PodSpec): readonly FieldError[] {
   const misplaced = orderErrors(spec, old);
   if (misplaced.length > 0) return misplaced;
@@ -94,8 +115,6 @@ function resizeErrors(pod: Pod, old: Pod): readonly FieldError[] {
   const { spec } = pod;
   if (isMirrorPod(old)) return [forbidden('[]', 'static pods cannot be resized')];
   if (old.spec.os?.name === 'windows') return [forbidden('[]', 'windows pods cannot be resized')];
-  if (old.spec.resources)
-    return [...podPartErrors(pod, old), forbidden('[]', 'pods with pod-level resources cannot be resized')];
   const qosClass = old.status?.qosClass ?? qosClassOf(old.spec);
   // A kubelet that supports resizing reports `resources` in the status of each running container, so a missing field
   // means that the node cannot resize.
@@ -106,6 +125,7 @@ function resizeErrors(pod: Pod, old: Pod): readonly FieldError[] {
       ? []
       : [invalidField('spec', qosClass, 'Pod QOS Class may not change as a result of resizing')]),
     ...(running && !running.resources ? [forbidden('spec', 'Pod running on node without support for resize')] : []),
+    ...podLevelErrors(spec, old.spec),
     ...changeErrors(spec, old.spec),
   ];
 }
@@ -117,11 +137,16 @@ export const resizePart: Part = {
     prepare: (object: Pod, old: Pod) => {
       const sent = object.spec;
       const { containers, initContainers = [] } = old.spec;
-      return replaceOnlySpec(object, old, {
-        ...old.spec,
-        containers: resized(containers, sent.containers),
-        initContainers: sent.initContainers && resized(initContainers, sent.initContainers),
-      });
+      return replaceOnlySpec(
+        object,
+        old,
+        withPodLevelDefaults({
+          ...old.spec,
+          ...(sent.resources && { resources: sent.resources }),
+          containers: resized(containers, sent.containers),
+          initContainers: sent.initContainers && resized(initContainers, sent.initContainers),
+        }),
+      );
     },
     validate: resizeErrors,
   },

@@ -19,7 +19,7 @@ import {
   optionalFormatted,
   findRepeatedIndexes,
 } from '../../validation/checks.ts';
-import { checkImmutable } from '../../validation/metadata.ts';
+import { changeErrors } from '../../validation/declared.ts';
 import { isIP } from 'node:net';
 import { defineKind } from '../../registration/define-kind.ts';
 import {
@@ -157,7 +157,7 @@ export const endpointSlices = defineKind<EndpointSlice>({
   validate: (object) => validateSlice(object),
   validateUpdate: (object, old) => [
     ...validateSlice(object, old),
-    ...checkImmutable('addressType', object.addressType, old.addressType),
+    ...changeErrors('addressType', object.addressType, old.addressType),
   ],
   warnings: ({ addressType }) => (addressType === 'FQDN' ? ['spec.addressType: FQDN endpoints are deprecated'] : []),
   raisesGeneration: (object, old) => {

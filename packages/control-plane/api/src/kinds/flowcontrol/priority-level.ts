@@ -37,9 +37,9 @@ function responseErrors({ type, queuing }: v1.LimitResponse, path: string): read
   const at = `${path}.queuing`;
   switch (type) {
     case 'Reject':
-      return queuing ? [forbidden(at, 'must be nil if limited.limitResponse.type is not Limited')] : [];
+      return queuing ? [forbidden(at, '')] : [];
     case 'Queue':
-      if (!queuing) return [requiredField(at, 'must not be empty if limited.limitResponse.type is Limited')];
+      if (!queuing) return [requiredField(at)];
       return [
         ...atLeast(`${at}.queueLengthLimit`, queuing.queueLengthLimit, 1),
         ...atLeast(`${at}.queues`, queuing.queues, 1),
@@ -76,20 +76,23 @@ function validateLevel({ metadata, spec }: Level): readonly FieldError[] {
     case 'Exempt':
       return [
         ...named,
-        ...(limited ? [forbidden('spec.limited', 'must be nil if the type is not Limited')] : []),
+        ...(limited ? [forbidden('spec.limited', '')] : []),
         ...atLeast('spec.exempt.nominalConcurrencyShares', exempt?.nominalConcurrencyShares, 0),
         ...checkRange('spec.exempt.lendablePercent', exempt?.lendablePercent, { min: 0, max: 100 }),
       ];
     case 'Limited':
       return [
         ...named,
-        ...(exempt ? [forbidden('spec.exempt', 'must be nil if the type is Limited')] : []),
-        ...(limited
-          ? limitedErrors(limited)
-          : [requiredField('spec.limited', 'must not be empty when type is Limited')]),
+        ...(exempt ? [forbidden('spec.exempt', '')] : []),
+        ...(limited ? limitedErrors(limited) : [requiredField('spec.limited')]),
       ];
     default:
-      return [...named, notSupported('spec.type', type, ['Exempt', 'Limited'])];
+      return [
+        ...named,
+        notSupported('spec.type', type, ['Exempt', 'Limited']),
+        ...(limited ? [forbidden('spec.limited', '')] : []),
+        ...(exempt ? [forbidden('spec.exempt', '')] : []),
+      ];
   }
 }
 

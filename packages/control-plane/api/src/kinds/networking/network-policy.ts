@@ -19,8 +19,7 @@ function endPortErrors({ port, endPort }: NetworkPolicyPort, field: string): rea
     return [invalidField(field, endPort, 'may not be specified when `port` is non-numeric')];
   }
   return [
-    // The error reports the value of `port` rather than `endPort`, to match the error in Kubernetes.
-    ...(endPort < port ? [invalidField(field, port, 'must be greater than or equal to `port`')] : []),
+    ...(endPort < port ? [invalidField(field, endPort, 'must be greater than or equal to `port`')] : []),
     ...portReference(field, endPort),
   ];
 }

@@ -10,6 +10,7 @@ import type { IPAddress, ServiceCIDR } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { ipErrors, rangeErrors } from '../../validation/addresses.ts';
 import { checkEach, requireFormat, optionalFormatted } from '../../validation/checks.ts';
+import { changeErrors } from '../../validation/declared.ts';
 import { checkImmutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, pathSegmentProblems } from '../../validation/names.ts';
 import { withResetMetadata } from '../../object-rules.ts';
@@ -57,7 +58,7 @@ export const ipAddresses = defineKind<IPAddress>({
   validate: parentErrors,
   validateUpdate: (object, old) => [
     ...parentErrors(object),
-    ...checkImmutable('spec.parentRef', object.spec.parentRef, old.spec.parentRef),
+    ...changeErrors('spec.parentRef', object.spec.parentRef, old.spec.parentRef),
   ],
 });
 

@@ -7,7 +7,8 @@ import { loadModel } from '../../schema/model-of.ts';
 import { validateOverhead } from '../../pod/validation/resources.ts';
 import { validateTolerations } from '../../pod/validation/scheduling.ts';
 import { checkEach, requireFormat, findRepeatedIndexes } from '../../validation/checks.ts';
-import { checkImmutable, validateLabels } from '../../validation/metadata.ts';
+import { changeErrors } from '../../validation/declared.ts';
+import { validateLabels } from '../../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 
 function validateClass({ handler, overhead, scheduling }: RuntimeClass): readonly FieldError[] {
@@ -44,9 +45,6 @@ export const runtimeClasses = defineKind<RuntimeClass>({
     ageColumn,
   ],
   validate: validateClass,
-  validateUpdate: (object, old) => [
-    ...validateClass(object),
-    ...checkImmutable('handler', object.handler, old.handler),
-  ],
+  validateUpdate: (object, old) => [...validateClass(object), ...changeErrors('handler', object.handler, old.handler)],
   strategy: { allowCreateOnUpdate: true, allowUnconditionalUpdate: false },
 });

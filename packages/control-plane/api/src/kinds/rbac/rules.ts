@@ -13,7 +13,7 @@ export function ruleErrors(
   path: string,
   { isNamespaced }: { readonly isNamespaced: boolean },
 ): readonly FieldError[] {
-  const noVerbs = verbs.length === 0 ? [requiredField(`${path}.verbs`, 'verbs must contain at least one value')] : [];
+  const noVerbs = verbs.length === 0 ? [requiredField(`${path}.verbs`)] : [];
   if (nonResourceURLs.length === 0) {
     return [
       ...noVerbs,
@@ -89,7 +89,7 @@ export function bindingErrors(
 export function roleRefErrors({ roleRef }: Binding, { roleRef: old }: Binding): readonly FieldError[] {
   const { apiGroup: APIGroup, kind: Kind, name: Name } = roleRef;
   // The field names are capitalized so that the error shows the value as Kubernetes prints its Go struct.
-  return deepEqual(roleRef, old) ? [] : [invalidField('roleRef', { APIGroup, Kind, Name }, 'cannot change roleRef')];
+  return deepEqual(roleRef, old) ? [] : [invalidField('roleRef', { APIGroup, Kind, Name }, 'field is immutable')];
 }
 
 /** Formats a binding's subjects of one kind as a comma-separated list, for `kubectl get -o wide`. */

@@ -10,7 +10,6 @@ import { nodeSelectorErrors } from '../../pod/validation/scheduling.ts';
 import { rangeText } from '../../validation/addresses.ts';
 import { checkEach, notEmpty, requireOneOf, findRepeatedIndexes } from '../../validation/checks.ts';
 import { validateConditions } from '../../validation/conditions.ts';
-import { checkImmutable } from '../../validation/metadata.ts';
 import { claimSettingErrors, defaultTolerations, rawErrors, referenceErrors, requestNames } from './device-claim.ts';
 import { byValue, listErrors } from './device-lists.ts';
 import { bindingErrors, driverErrors, poolErrors, wordErrors } from './device-names.ts';
@@ -32,8 +31,7 @@ function idText({ driver, pool, device, shareID }: DeviceId): string {
 }
 
 function idErrors({ driver, pool, device, shareID }: DeviceId, path: string): readonly FieldError[] {
-  const form =
-    'uid must be in RFC 4122 normalized form, `xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx` with lowercase hexadecimal characters';
+  const form = 'must be a lowercase UUID in 8-4-4-4-12 format';
   return [
     ...driverErrors(`${path}.driver`, driver),
     ...poolErrors(`${path}.pool`, pool),
@@ -50,7 +48,10 @@ function idErrors({ driver, pool, device, shareID }: DeviceId, path: string): re
  */
 function allocationErrors(allocation: v1.AllocationResult, { spec, status }: v1.ResourceClaim): readonly FieldError[] {
   const path = 'status.allocation';
-  if (status?.allocation) return checkImmutable(path, allocation, status.allocation);
+  if (status?.allocation)
+    return deepEqual(allocation, status.allocation)
+      ? []
+      : [invalidField(path, null, 'field cannot be modified once set')];
   const known = requestNames(spec.devices);
   const { results, config } = allocation.devices ?? {};
   return [

@@ -41,13 +41,14 @@ function rangeErrors(range: v1.CapacityRequestPolicyRange, path: string, { capac
     exceeds(amount, limit) ? [invalidField(`${path}.${field}`, amount, `${detail}: ${limit ?? ''}`)] : [];
   const errors = [
     ...atMost('min', min, capacity, 'min is larger than capacity value'),
-    ...(exceeds(min, usual) ? [invalidField(`${path}.min`, usual, `default is less than min: ${min}`)] : []),
+    ...(exceeds(min, usual) ? [invalidField(`${path}.default`, usual, `default is less than min: ${min}`)] : []),
     ...atMost('max', min, max, 'min is larger than max'),
     ...atMost('max', max, capacity, 'max is larger than capacity value'),
-    ...atMost('max', usual, max, 'default is more than max'),
+    ...atMost('default', usual, max, 'default is more than max'),
   ];
   if (step === undefined) return errors;
   const field = `${path}.step`;
+  if (!exceeds(step, '0')) return [...errors, invalidField(field, step, 'must be greater than zero')];
   const second = formatQuantity(addQuantities(parseQuantity(min), parseQuantity(step)));
   return [
     ...errors,

@@ -124,7 +124,7 @@ export function rawErrors(field: string, raw: unknown): readonly FieldError[] {
 export function settingErrors({ opaque }: v1.DeviceConfiguration, path: string): readonly FieldError[] {
   if (!opaque) return [requiredField(`${path}.opaque`)];
   return [
-    ...driverErrors(`${path}.opaque.driver`, opaque.driver),
+    ...driverErrors(`${path}.opaque.driver`, opaque.driver, 'characters'),
     ...rawErrors(`${path}.opaque.parameters`, opaque.parameters),
   ];
 }

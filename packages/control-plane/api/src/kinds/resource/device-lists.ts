@@ -10,19 +10,21 @@ interface ListRules<T> {
   readonly max?: number;
   /** Returns the key of an item. If set, items with duplicate keys are rejected. */
   readonly keyOf?: (item: T) => string;
+  /** Whether the error for a duplicate shows its key instead of the whole item. */
+  readonly showsKey?: boolean;
 }
 
 export function listErrors<T>(
   items: readonly T[] | undefined,
   path: string,
   check: (item: T, path: string) => readonly FieldError[],
-  { max = 32, keyOf }: ListRules<T> = {},
+  { max = 32, keyOf, showsKey = false }: ListRules<T> = {},
 ): readonly FieldError[] {
   if (items && items.length > max) return [tooMany(path, items.length, max)];
   const again = findRepeatedIndexes(items, (item) => keyOf?.(item) ?? '');
   return checkEach(items, path, (item, at, index) => [
     ...check(item, at),
-    ...(again.has(index) ? [duplicateField(at, keyOf?.(item))] : []),
+    ...(again.has(index) ? [duplicateField(at, showsKey ? keyOf?.(item) : item)] : []),
   ]);
 }
 

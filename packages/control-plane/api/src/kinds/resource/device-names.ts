@@ -17,10 +17,10 @@ const driverMaxLength = 63;
 const poolMaxLength = 253;
 const bindingConditionsMax = 4;
 
-export function driverErrors(field: string, driver: string): readonly FieldError[] {
+export function driverErrors(field: string, driver: string, lengthUnit?: 'characters'): readonly FieldError[] {
   if (driver === '') return [requiredField(field)];
   return [
-    ...(driver.length > driverMaxLength ? [tooLong(field, driverMaxLength)] : []),
+    ...(driver.length > driverMaxLength ? [tooLong(field, driverMaxLength, lengthUnit)] : []),
     ...invalidAll(field, driver, dnsSubdomainProblems(driver.toLowerCase())),
   ];
 }
@@ -41,15 +41,17 @@ export function poolErrors(field: string, pool: string): readonly FieldError[] {
 /**
  * Validates the name of a device attribute or capacity, with or without a domain: `memory` or `gpu.example.com/memory`.
  */
-export function attributeErrors(field: string, name: string): readonly FieldError[] {
+export function attributeErrors(field: string, name: string, { isDeclared = false } = {}): readonly FieldError[] {
   const [first = '', second, ...more] = name.split('/');
   if (second === undefined) return invalidAll(field, first, identifierProblems(first));
   // A name with several slashes is accepted, because Kubernetes does not validate such names either.
   if (more.length > 0) return [];
   return [
-    ...(first === '' ? [invalidField(field, '', 'the domain must not be empty')] : driverErrors(field, first)),
+    ...(first === ''
+      ? [invalidField(field, '', `${isDeclared ? 'prefix' : 'the domain'} must not be empty`)]
+      : driverErrors(field, first)),
     ...(second === ''
-      ? [invalidField(field, '', 'the name must not be empty')]
+      ? [invalidField(field, '', `${isDeclared ? 'name' : 'the name'} must not be empty`)]
       : invalidAll(field, second, identifierProblems(second))),
   ];
 }
@@ -61,7 +63,7 @@ export function fullAttributeErrors(field: string, name: string): readonly Field
     ...(hasDomain
       ? []
       : [invalidField(field, name, 'a fully qualified name must be a domain and a name separated by a slash')]),
-    ...attributeErrors(field, name),
+    ...attributeErrors(field, name, { isDeclared: field.endsWith('.matchAttribute') }),
   ];
 }
 

@@ -4,10 +4,12 @@
  */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
-import { forbidden, invalidField } from '../../field-error.ts';
+import { forbidden } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { whenFieldChanged, withResetMetadata } from '../../object-rules.ts';
 import { loadModel } from '../../schema/model-of.ts';
+import { givenFormatted } from '../../validation/checks.ts';
+import { changeErrors } from '../../validation/declared.ts';
 import { checkImmutable, validateAnnotations, validateLabels } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
 import { claimStatusErrors, preparedStatus } from './claim-status.ts';
@@ -46,7 +48,7 @@ export const resourceClaims = defineKind<v1.ResourceClaim>({
   ],
   defaults: (object) => ({ ...object, spec: defaultClaim(object.spec) }),
   validate: ({ spec }) => claimErrors(spec, 'spec'),
-  validateUpdate: (object, old) => checkImmutable('spec', object.spec, old.spec),
+  validateUpdate: (object, old) => changeErrors('spec', object.spec, old.spec),
   validateStatusUpdate: claimStatusErrors,
   strategy: {
     prepareForStatusUpdate: (object, old) => withResetMetadata(preparedStatus(object, old), old),
@@ -83,14 +85,14 @@ export const resourceClaimTemplates = defineKind<v1.ResourceClaimTemplate>({
   strategy: { deleteAnswer: 'object' },
 });
 
-/**
- * Returns true for an extended resource name such as `example.com/gpu`. Names without a domain, or in the
- * `kubernetes.io` domain, are reserved for Kubernetes.
- */
-function isExtendedResource(name: string): boolean {
-  const domain = name.split('/')[0] ?? '';
-  const isOwn = !name.includes('/') || domain === 'kubernetes.io' || domain.endsWith('.kubernetes.io');
-  return !isOwn && !name.startsWith('requests.') && qualifiedNameProblems(`requests.${name}`).length === 0;
+/** Validates an extended resource name such as `example.com/gpu`. Other names are reserved for Kubernetes. */
+function extendedResourceProblems(name: string): readonly string[] {
+  return [
+    ...(name.includes('/') ? [] : ["a name must be a domain-prefixed path, such as 'example.com/my-prop'"]),
+    ...(name.includes('kubernetes.io/') ? ['must not have "kubernetes.io/" domain'] : []),
+    ...(name.startsWith('requests.') ? ['must not have "requests." prefix'] : []),
+    ...qualifiedNameProblems(`requests.${name}`),
+  ];
 }
 
 export const deviceClasses = defineKind<v1.DeviceClass>({
@@ -102,9 +104,7 @@ export const deviceClasses = defineKind<v1.DeviceClass>({
   validate: ({ spec: { selectors, config, extendedResourceName: name } }) => [
     ...selectorErrors(selectors, 'spec.selectors'),
     ...listErrors(config, 'spec.config', settingErrors),
-    ...(name === undefined || isExtendedResource(name)
-      ? []
-      : [invalidField('spec.extendedResourceName', name, 'must be a valid extended resource name')]),
+    ...givenFormatted('spec.extendedResourceName', name, extendedResourceProblems),
   ],
   raisesGeneration: whenFieldChanged('spec'),
   strategy: { deleteAnswer: 'object' },

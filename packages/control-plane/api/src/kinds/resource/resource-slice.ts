@@ -7,6 +7,7 @@ import { whenFieldChanged } from '../../object-rules.ts';
 import { nodeSelectorErrors } from '../../pod/validation/scheduling.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { requireFormat, requireOneOf } from '../../validation/checks.ts';
+import { unionErrors } from '../../validation/declared.ts';
 import { checkImmutable, invalidAll } from '../../validation/metadata.ts';
 import {
   dnsLabelProblems,
@@ -104,9 +105,8 @@ const semanticVersion = new RegExp(
 
 function valueErrors(attribute: v1.DeviceAttribute, path: string): readonly FieldError[] {
   const { version } = attribute;
-  const count = Object.values(attribute).filter((value) => value !== undefined).length;
   return [
-    ...(count === 1 ? [] : [invalidField(path, count === 0 ? '' : attribute, 'exactly one value must be specified')]),
+    ...unionErrors(path, attribute, ['int', 'bool', 'string', 'version', 'ints', 'bools', 'strings', 'versions']),
     ...(['string', 'version'] as const)
       .filter((field) => Buffer.byteLength(attribute[field] ?? '') > valueMaxBytes)
       .map((field) => tooLong(`${path}.${field}`, valueMaxBytes)),
@@ -162,7 +162,7 @@ function devicesErrors({ devices = [], perDeviceNodeSelection = false }: v1.Reso
     devices,
     'spec.devices',
     (device, path) => [...deviceErrors(device, path), ...devicePlaceErrors(device, path, perDeviceNodeSelection)],
-    { ...byName, max: devices.some(isRich) ? richDevicesMax : devicesMax },
+    { ...byName, showsKey: true, max: devices.some(isRich) ? richDevicesMax : devicesMax },
   );
 }
 

@@ -43,7 +43,9 @@ function templatesErrors(
 ): readonly FieldError[] {
   if (templates.length > templatesMax) return [tooMany(templatesPath, templates.length, templatesMax)];
   return checkEach(templates, templatesPath, (template, at, index) => [
-    ...(templates.findIndex(({ name }) => name === template.name) < index ? [duplicateField(at, template)] : []),
+    ...(templates.findIndex(({ name }) => name === template.name) < index
+      ? [duplicateField(at, { ...template, schedulingConstraints: template.schedulingConstraints ?? null })]
+      : []),
     ...check(template, at),
   ]);
 }

@@ -25,6 +25,7 @@ import {
   tokenLifeErrors,
   checkRange,
 } from '../../validation/checks.ts';
+import { changeErrors } from '../../validation/declared.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
 import { checkImmutable, invalidAll } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
@@ -232,9 +233,7 @@ function validateAttachmentStatus({ status }: VolumeAttachment): readonly FieldE
       const { message = '', errorCode } = status?.[name] ?? {};
       const isLong = Buffer.byteLength(message) > errorMessageMaxBytes;
       return [
-        // The error quotes the size limit of `attachmentMetadata` instead of the limit of the message, to match the
-        // error in Kubernetes.
-        ...(isLong ? [tooLong(`status.${name}.message`, attachmentMetadataMaxBytes)] : []),
+        ...(isLong ? [tooLong(`status.${name}.message`, errorMessageMaxBytes)] : []),
         ...checkRange(`status.${name}.errorCode`, errorCode, { min: 0, max: 2 ** 31 - 1 }),
       ];
     }),
@@ -260,7 +259,7 @@ export const volumeAttachments = defineKind<VolumeAttachment>({
     ageColumn,
   ],
   validate: validateAttachment,
-  validateUpdate: (object, old) => [...validateAttachment(object), ...checkImmutable('spec', object.spec, old.spec)],
+  validateUpdate: (object, old) => [...validateAttachment(object), ...changeErrors('spec', object.spec, old.spec)],
   validateStatusUpdate: validateAttachmentStatus,
   strategy: {
     statusKeeps: [['metadata']],

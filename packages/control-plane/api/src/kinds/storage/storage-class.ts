@@ -6,7 +6,8 @@ import type { StorageClass, TopologySelectorTerm } from '../../object.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { checkEach, knownValue, findRepeatedIndexes } from '../../validation/checks.ts';
-import { checkImmutable, invalidAll } from '../../validation/metadata.ts';
+import { changeErrors } from '../../validation/declared.ts';
+import { invalidAll } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
 import { driverErrors, parameterErrors } from './drivers.ts';
 
@@ -92,10 +93,10 @@ export const storageClasses = defineKind<StorageClass>({
   validate: validateClass,
   validateUpdate: (object, old) => [
     ...validateClass(object),
-    ...checkImmutable('parameters', object.parameters, old.parameters),
-    ...checkImmutable('provisioner', object.provisioner, old.provisioner),
-    ...checkImmutable('reclaimPolicy', object.reclaimPolicy, old.reclaimPolicy),
-    ...checkImmutable('volumeBindingMode', object.volumeBindingMode, old.volumeBindingMode),
+    ...changeErrors('parameters', object.parameters, old.parameters),
+    ...changeErrors('provisioner', object.provisioner, old.provisioner),
+    ...changeErrors('reclaimPolicy', object.reclaimPolicy, old.reclaimPolicy),
+    ...changeErrors('volumeBindingMode', object.volumeBindingMode, old.volumeBindingMode),
   ],
   strategy: { deleteAnswer: 'object' },
 });

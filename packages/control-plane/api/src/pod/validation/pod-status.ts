@@ -74,7 +74,7 @@ function userErrors(status: PodStatus, { spec }: Pod): readonly FieldError[] {
       if (spec.os?.name === 'windows') return [forbidden(path, 'cannot be set for a windows pod')];
       const { uid, gid, supplementalGroups } = user.linux;
       return [
-        ...checkRange(`${path}.uid`, uid, userIds),
+        ...checkRange(`${path}.uid`, uid, { min: 0, max: 2 ** 32 - 1 }),
         ...checkRange(`${path}.gid`, gid, userIds),
         ...checkEach(supplementalGroups, `${path}.supplementalGroups`, (group, field) =>
           checkRange(field, group, userIds),
@@ -90,7 +90,7 @@ function userErrors(status: PodStatus, { spec }: Pod): readonly FieldError[] {
  */
 function healthErrors(status: PodStatus, { spec }: Pod): readonly FieldError[] {
   const listErrors = (list: 'containerStatuses' | 'initContainerStatuses', containers: readonly Container[] = []) => {
-    const byName = new Map(containers.map((one) => [one.name, reportableResources(one)]));
+    const byName = new Map(containers.map((one) => [one.name, reportableResources(one, status)]));
     return checkEach(status[list], `status.${list}`, ({ name, allocatedResourcesStatus }, path) =>
       checkEach(allocatedResourcesStatus, `${path}.allocatedResourcesStatus`, (allocated, at) =>
         allocatedErrors(allocated, at, byName.get(name)),
@@ -109,9 +109,19 @@ function healthErrors(status: PodStatus, { spec }: Pod): readonly FieldError[] {
 }
 
 /** Returns the resource and claim names that may appear in a container's `allocatedResourcesStatus`. */
-function reportableResources({ resources }: Container): ReadonlySet<string> {
+function reportableResources(
+  container: Container,
+  { extendedResourceClaimStatus: extended }: PodStatus,
+): ReadonlySet<string> {
+  const { resources } = container;
   const claims = (resources?.claims ?? []).map(({ name, request }) => `claim:${name}${request ? `/${request}` : ''}`);
-  return new Set([...Object.keys(resources?.requests ?? {}), ...claims]);
+  const backed = (extended?.requestMappings ?? [])
+    .filter(
+      ({ containerName, resourceName }) =>
+        containerName === container.name && (resources?.requests?.[resourceName] ?? '0') !== '0',
+    )
+    .map(({ requestName }) => `claim:${extended?.resourceClaimName}/${requestName}`);
+  return new Set([...Object.keys(resources?.requests ?? {}), ...claims, ...backed]);
 }
 
 /**
@@ -126,7 +136,7 @@ function allocatedErrors(
 ) {
   const isClaim = name.startsWith('claim:');
   const wanted = isClaim
-    ? "claims in a format 'claim:<claimName>/<request>' or 'claim:<claimName>' if request is empty"
+    ? "claims as 'claim:<claimName>/<requestName>' when container.resources.claims[*].request is set or 'claim:<claimName>' when it is empty"
     : 'requests';
   const again = findRepeatedIndexes(resources, ({ resourceID }) => `id ${resourceID}`);
   return [

@@ -131,6 +131,18 @@ function contextErrors(context: PodSecurityContext, path: string, spec: PodSpec)
     ...checkEach(context.supplementalGroups, `${path}.supplementalGroups`, (group, at) =>
       checkRange(at, group, userIds),
     ),
+    ...sysctlErrors(context.sysctls, `${path}.sysctls`, spec),
+    ...knownValue(`${path}.fsGroupChangePolicy`, context.fsGroupChangePolicy, ['Always', 'OnRootMismatch']),
+    ...seccompErrors(context.seccompProfile, `${path}.seccompProfile`),
+    ...appArmorErrors(context.appArmorProfile, `${path}.appArmorProfile`),
+    ...knownValue(`${path}.supplementalGroupsPolicy`, context.supplementalGroupsPolicy, ['Merge', 'Strict']),
+    ...knownValue(`${path}.seLinuxChangePolicy`, context.seLinuxChangePolicy, ['MountOption', 'Recursive']),
+  ];
+}
+
+export function validatePodSecurity(spec: PodSpec, path: string): readonly FieldError[] {
+  return [
+    ...contextErrors(spec.securityContext ?? {}, `${path}.securityContext`, spec),
     ...(spec.shareProcessNamespace === true && spec.hostPID === true
       ? [
           invalidField(
@@ -140,15 +152,5 @@ function contextErrors(context: PodSecurityContext, path: string, spec: PodSpec)
           ),
         ]
       : []),
-    ...sysctlErrors(context.sysctls, `${path}.sysctls`, spec),
-    ...knownValue(`${path}.fsGroupChangePolicy`, context.fsGroupChangePolicy, ['Always', 'OnRootMismatch']),
-    ...seccompErrors(context.seccompProfile, `${path}.seccompProfile`),
-    ...appArmorErrors(context.appArmorProfile, `${path}.appArmorProfile`),
-    ...knownValue(`${path}.supplementalGroupsPolicy`, context.supplementalGroupsPolicy, ['Merge', 'Strict']),
-    ...knownValue(`${path}.seLinuxChangePolicy`, context.seLinuxChangePolicy, ['Recursive']),
   ];
-}
-
-export function validatePodSecurity(spec: PodSpec, path: string): readonly FieldError[] {
-  return contextErrors(spec.securityContext ?? {}, `${path}.securityContext`, spec);
 }

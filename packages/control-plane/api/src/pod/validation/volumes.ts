@@ -30,6 +30,11 @@ import {
   findRepeatedIndexes,
   tokenLifeErrors,
 } from '../../validation/checks.ts';
+import {
+  certificateFileFields,
+  podCertificateSourceErrors,
+  trustBundleSourceErrors,
+} from './certificate-projections.ts';
 import { validateAnnotations, validateLabels } from '../../validation/metadata.ts';
 import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 import { modeErrors, relativePathErrors, writtenPathErrors } from '../../validation/paths.ts';
@@ -107,7 +112,7 @@ function tokenErrors(
 }
 
 function projectionErrors(projection: VolumeProjection, path: string, volumePath: string): readonly FieldError[] {
-  const { secret, configMap, downwardAPI, serviceAccountToken } = projection;
+  const { secret, configMap, downwardAPI, serviceAccountToken, clusterTrustBundle, podCertificate } = projection;
   const count = Object.values(projection).filter((source) => source !== undefined).length;
   return [
     ...(secret ? [...notEmpty(`${path}.secret.name`, secret.name), ...itemErrors(secret, `${path}.secret`)] : []),
@@ -116,6 +121,8 @@ function projectionErrors(projection: VolumeProjection, path: string, volumePath
       : []),
     ...collectErrors(downwardAPI?.items ?? [], (file) => fieldFileErrors(file, `${path}.downwardAPI`)),
     ...(serviceAccountToken ? tokenErrors(serviceAccountToken, `${path}.serviceAccountToken`, volumePath) : []),
+    ...(clusterTrustBundle ? trustBundleSourceErrors(clusterTrustBundle, `${path}.clusterTrustBundle`) : []),
+    ...(podCertificate ? podCertificateSourceErrors(podCertificate, `${path}.podCertificate`) : []),
     ...(count > 1 ? [forbidden(path, 'may not specify more than 1 volume type per source')] : []),
   ];
 }
@@ -124,11 +131,14 @@ function projectionErrors(projection: VolumeProjection, path: string, volumePath
  * Returns the file paths of a projected volume source, each paired with the value that the error shows if the path is a
  * duplicate.
  */
-function filesOf({ secret, configMap, downwardAPI }: VolumeProjection): readonly (readonly [string, string])[] {
+function filesOf(projection: VolumeProjection): readonly (readonly [string, string])[] {
+  const { secret, configMap, downwardAPI, clusterTrustBundle, podCertificate } = projection;
+  const certificateFiles = [clusterTrustBundle?.path, ...certificateFileFields.map((field) => podCertificate?.[field])];
   return [
     ...(secret?.items ?? []).map(({ path }) => [path, secret?.name ?? ''] as const),
     ...(configMap?.items ?? []).map(({ path }) => [path, configMap?.name ?? ''] as const),
     ...(downwardAPI?.items ?? []).map(({ path }) => [path, path] as const),
+    ...certificateFiles.flatMap((path) => (path ? [[path, path] as const] : [])),
   ];
 }
 

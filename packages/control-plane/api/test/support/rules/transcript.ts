@@ -1,6 +1,6 @@
 /**
  * Parses, formats and runs transcripts. A transcript is a list of writes, each followed by the answer that Kubernetes
- * 1.36 gives: either the errors, or the fields that the server sets, one per line. The program in `kubernetes/` records
+ * 1.37 gives: either the errors, or the fields that the server sets, one per line. `record.ts` records
  * the answers from Kubernetes' own strategies. Each file covers one group of kinds, one kind after another:
  *
  *     create {"kind":"ReplicaSet",…}     creates an object

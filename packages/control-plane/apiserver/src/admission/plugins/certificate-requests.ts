@@ -1,9 +1,17 @@
 /**
- * Admission plugins for CertificateSigningRequests. To approve or sign a request, a user needs the verb `approve` or
- * `sign` on its signer. A request for an API server client certificate in the group `system:masters` is always
+ * Admission plugins for the kinds that name a signer. To approve or sign a request, or to write a ClusterTrustBundle, a
+ * user needs the verb `approve`, `sign` or `attest` on the signer. A request for an API server client certificate in the group `system:masters` is always
  * rejected, because that group has unrestricted access.
  */
-import { type CertificateSigningRequest, deepEqual, requestedCertificate } from '@flotilla/api';
+import {
+  type CertificateSigningRequest,
+  type ClusterTrustBundle,
+  type PodCertificateRequest,
+  deepEqual,
+  forbiddenField,
+  invalidObject,
+  requestedCertificate,
+} from '@flotilla/api';
 import type { User } from '../../request/user.ts';
 import {
   type AdmissionAttributes,
@@ -55,16 +63,57 @@ export const certificateSubjectRestriction: AdmissionPlugin = {
   },
 };
 
-/**
- * Rejects the request unless the user has `verb` on the signer of the stored CertificateSigningRequest. The permission
- * may name that signer, or all signers of its domain, as in `example.com/*`.
- */
+/** The permission may name the signer, or all signers of its domain, as in `example.com/*`. */
+async function mayUseSigner(
+  allows: Allows,
+  user: User,
+  { verb, signerName }: { readonly verb: string; readonly signerName: string },
+): Promise<boolean> {
+  const mayUse = async (name: string): Promise<boolean> =>
+    allows(user, { verb, group: 'certificates.k8s.io', resource: 'signers', name, namespace: '' });
+  return (await mayUse(signerName)) || (await mayUse(`${signerName.split('/')[0]}/*`));
+}
+
+export function clusterTrustBundleAttest(allows: Allows): AdmissionPlugin {
+  // The garbage collector changes owners and finalizers, and needs no permission on the signer for that.
+  const attested = ({ metadata: { labels, annotations }, spec }: ClusterTrustBundle) => [labels, annotations, spec];
+  return {
+    name: 'ClusterTrustBundleAttest',
+    resources: ['clustertrustbundles.certificates.k8s.io'],
+    async validate(attributes) {
+      const [bundle, old] = [
+        attributes.object as ClusterTrustBundle,
+        attributes.current as ClusterTrustBundle | undefined,
+      ];
+      const { signerName } = bundle.spec;
+      if (!signerName || attributes.operation === 'DELETE' || (old && deepEqual(attested(bundle), attested(old))))
+        return;
+      if (await mayUseSigner(allows, attributes.user, { verb: 'attest', signerName })) return;
+      throw admissionRejection(attributes, `user not permitted to attest for signerName ${JSON.stringify(signerName)}`);
+    },
+  };
+}
+
+/** Lets only the signer answer a PodCertificateRequest. Kubernetes checks this in its registry strategy. */
+export function podCertificateSigning(allows: Allows): AdmissionPlugin {
+  return {
+    name: 'PodCertificateSigning',
+    resources: ['podcertificaterequests.certificates.k8s.io'],
+    async validate({ subresource, object, current, user, kind, name }) {
+      const old = current as PodCertificateRequest;
+      if (subresource !== 'status' || deepEqual((object as PodCertificateRequest).status, old.status)) return;
+      const { signerName } = old.spec;
+      if (await mayUseSigner(allows, user, { verb: 'sign', signerName })) return;
+      const detail = `User ${JSON.stringify(user.name)} is not permitted to "sign" for signer ${JSON.stringify(signerName)}`;
+      throw invalidObject(kind, name, [forbiddenField('spec.signerName', detail)]);
+    },
+  };
+}
+
+/** Rejects the request unless the user has `verb` on the signer of the stored CertificateSigningRequest. */
 async function checkSigner(allows: Allows, attributes: AdmissionAttributes, verb: 'approve' | 'sign'): Promise<void> {
   const { signerName } = (attributes.current as CertificateSigningRequest).spec;
-  const mayUse = async (user: User, name: string): Promise<boolean> =>
-    allows(user, { verb, group: 'certificates.k8s.io', resource: 'signers', name, namespace: '' });
-  const wildcard = `${signerName.split('/')[0]}/*`;
-  if ((await mayUse(attributes.user, signerName)) || (await mayUse(attributes.user, wildcard))) return;
+  if (await mayUseSigner(allows, attributes.user, { verb, signerName })) return;
   throw admissionRejection(
     attributes,
     `user not permitted to ${verb} requests with signerName ${JSON.stringify(signerName)}`,

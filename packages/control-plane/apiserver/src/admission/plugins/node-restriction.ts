@@ -19,6 +19,7 @@ import {
 } from '@flotilla/api';
 import { isNamelessNode, nodeNameOf } from '../../request/user.ts';
 import type { AdmissionAttributes, AdmissionPlugin, Allows, ClusterReader } from '../plugin.ts';
+import { podCertificateRejection } from './node-certificates.ts';
 import { tokenRejection } from './node-tokens.ts';
 import { findApiReference } from './pod-references.ts';
 
@@ -40,6 +41,7 @@ export function nodeRestriction(allows: Allows): AdmissionPlugin {
       'csinodes.storage.k8s.io',
       'resourceslices.resource.k8s.io',
       'certificatesigningrequests.certificates.k8s.io',
+      'podcertificaterequests.certificates.k8s.io',
     ],
     seesOrders: true,
     seesBoundPods: true,
@@ -63,6 +65,8 @@ export function nodeRestriction(allows: Allows): AdmissionPlugin {
       if (isNamelessNode(user)) reject(attributes, `could not determine node from user ${quoted(user.name)}`);
       const node = nodeNameOf(user);
       if (node === undefined || operation === 'CONNECT') return;
+      if (attributes.resource.resource === 'podcertificaterequests')
+        reject(attributes, await podCertificateRejection(node, attributes, cluster, allows));
       reject(attributes, ruleOf(attributes)?.(node, attributes) ?? (await foreignOwner(node, attributes, cluster)));
     },
   };

@@ -11,6 +11,8 @@ import {
   certificateRequester,
   certificateSigning,
   certificateSubjectRestriction,
+  clusterTrustBundleAttest,
+  podCertificateSigning,
 } from './certificate-requests.ts';
 import { creationRight } from './creation-right.ts';
 import { defaultIngressClass, defaultStorageClass } from './default-class.ts';
@@ -27,6 +29,7 @@ import { nodeRestriction } from './node-restriction.ts';
 import { ownerReferencesPermissionEnforcement } from './owner-references-permission-enforcement.ts';
 import { parameterRights } from './parameter-rights.ts';
 import { persistentVolumeClaimResize } from './persistent-volume-claim-resize.ts';
+import { nodeDeclaredFeatureValidator, podResizeValidator } from './pod-resize.ts';
 import { podSecurity } from './pod-security/index.ts';
 import { plainSettings } from './pod-security/settings.ts';
 import { podTopologyLabels } from './pod-topology-labels.ts';
@@ -96,11 +99,14 @@ function allPlugins({
     runtimeClass,
     certificateApproval(allows),
     certificateSigning(allows),
+    clusterTrustBundleAttest(allows),
     certificateSubjectRestriction,
     defaultIngressClass,
     denyServiceExternalIPs,
     serviceIsolation,
     podTopologyLabels,
+    nodeDeclaredFeatureValidator,
+    podResizeValidator,
     mutatingPolicies(allows, kinds),
     mutatingWebhooks(allows, webhookCaller('admit', webhookClient, metrics)),
     validatingPolicies(allows, kinds),
@@ -137,6 +143,7 @@ export function chosenPlugins(
     roleGrants(rights),
     parameterRights(rights.allows, kinds),
     deviceRights(rights.allows),
+    podCertificateSigning(rights.allows),
     ingressRestriction,
     ...all.filter(isChosen),
     disabledAddons,

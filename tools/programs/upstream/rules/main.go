@@ -16,8 +16,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
+	"k8s.io/apiserver/pkg/util/feature"
 	"k8s.io/kubernetes/pkg/api/legacyscheme"
 	"k8s.io/kubernetes/pkg/capabilities"
 	"k8s.io/kubernetes/pkg/printers"
@@ -61,6 +63,9 @@ func respond(q question) (a answer) {
 	}
 	ctx := request.WithRequestInfo(request.WithNamespace(context.Background(), ""),
 		&request.RequestInfo{IsResourceRequest: true, APIGroup: kind.Group, APIVersion: kind.Version, Subresource: q.Part})
+	if kind.Kind == "PodCertificateRequest" {
+		ctx = request.WithUser(ctx, &user.DefaultInfo{Name: "signer"})
+	}
 	if known.main.NamespaceScoped() {
 		ctx = request.WithNamespace(ctx, "default")
 	}
@@ -165,6 +170,10 @@ func versioned(obj runtime.Object, kind *schema.GroupVersionKind) (runtime.Objec
 func main() {
 	// Privileged containers are allowed, as they are in most clusters.
 	capabilities.Setup(true, 0)
+	// Flotilla always has these gates on.
+	if err := feature.DefaultMutableFeatureGate.Set("GenericWorkload=true,TopologyAwareWorkloadScheduling=true"); err != nil {
+		panic(err)
+	}
 	questions := json.NewDecoder(bufio.NewReader(os.Stdin))
 	answers := json.NewEncoder(os.Stdout)
 	answers.SetEscapeHTML(false)

@@ -27,6 +27,7 @@ import (
 	_ "k8s.io/kubernetes/pkg/apis/resource/install"
 	_ "k8s.io/kubernetes/pkg/apis/scheduling/install"
 	_ "k8s.io/kubernetes/pkg/apis/storage/install"
+	_ "k8s.io/kubernetes/pkg/apis/storagemigration/install"
 	admissionregistration_mutatingadmissionpolicy "k8s.io/kubernetes/pkg/registry/admissionregistration/mutatingadmissionpolicy"
 	admissionregistration_mutatingadmissionpolicybinding "k8s.io/kubernetes/pkg/registry/admissionregistration/mutatingadmissionpolicybinding"
 	admissionregistration_mutatingwebhookconfiguration "k8s.io/kubernetes/pkg/registry/admissionregistration/mutatingwebhookconfiguration"
@@ -43,6 +44,8 @@ import (
 	batch_cronjob "k8s.io/kubernetes/pkg/registry/batch/cronjob"
 	batch_job "k8s.io/kubernetes/pkg/registry/batch/job"
 	certificates_certificates "k8s.io/kubernetes/pkg/registry/certificates/certificates"
+	certificates_clustertrustbundle "k8s.io/kubernetes/pkg/registry/certificates/clustertrustbundle"
+	certificates_podcertificaterequest "k8s.io/kubernetes/pkg/registry/certificates/podcertificaterequest"
 	coordination_lease "k8s.io/kubernetes/pkg/registry/coordination/lease"
 	core_configmap "k8s.io/kubernetes/pkg/registry/core/configmap"
 	core_endpoint "k8s.io/kubernetes/pkg/registry/core/endpoint"
@@ -74,16 +77,21 @@ import (
 	rbac_role "k8s.io/kubernetes/pkg/registry/rbac/role"
 	rbac_rolebinding "k8s.io/kubernetes/pkg/registry/rbac/rolebinding"
 	resource_deviceclass "k8s.io/kubernetes/pkg/registry/resource/deviceclass"
+	resource_devicetaintrule "k8s.io/kubernetes/pkg/registry/resource/devicetaintrule"
 	resource_resourceclaim "k8s.io/kubernetes/pkg/registry/resource/resourceclaim"
 	resource_resourceclaimtemplate "k8s.io/kubernetes/pkg/registry/resource/resourceclaimtemplate"
 	resource_resourceslice "k8s.io/kubernetes/pkg/registry/resource/resourceslice"
+	scheduling_podgroup "k8s.io/kubernetes/pkg/registry/scheduling/podgroup"
 	scheduling_priorityclass "k8s.io/kubernetes/pkg/registry/scheduling/priorityclass"
+	scheduling_workload "k8s.io/kubernetes/pkg/registry/scheduling/workload"
 	storage_csidriver "k8s.io/kubernetes/pkg/registry/storage/csidriver"
 	storage_csinode "k8s.io/kubernetes/pkg/registry/storage/csinode"
 	storage_csistoragecapacity "k8s.io/kubernetes/pkg/registry/storage/csistoragecapacity"
 	storage_storageclass "k8s.io/kubernetes/pkg/registry/storage/storageclass"
 	storage_volumeattachment "k8s.io/kubernetes/pkg/registry/storage/volumeattachment"
 	storage_volumeattributesclass "k8s.io/kubernetes/pkg/registry/storage/volumeattributesclass"
+	storagemigration_storagemigration "k8s.io/kubernetes/pkg/registry/storagemigration/storagemigration"
+	"k8s.io/utils/clock"
 )
 
 // entry has the write strategies of a kind: one for the main resource, and one for the status subresource if the kind
@@ -120,6 +128,8 @@ var strategies = map[string]entry{
 	"CronJob":                          {batch_cronjob.Strategy, batch_cronjob.StatusStrategy},
 	"Job":                              {batch_job.Strategy, batch_job.StatusStrategy},
 	"CertificateSigningRequest":        {certificates_certificates.Strategy, certificates_certificates.StatusStrategy},
+	"ClusterTrustBundle":               {certificates_clustertrustbundle.Strategy, nil},
+	"PodCertificateRequest":            {certificates_podcertificaterequest.NewStrategy(), certificates_podcertificaterequest.NewStatusStrategy(certificates_podcertificaterequest.NewStrategy(), anybody, clock.RealClock{})},
 	"Lease":                            {coordination_lease.Strategy, nil},
 	"ConfigMap":                        {core_configmap.Strategy, nil},
 	"Endpoints":                        {core_endpoint.Strategy, nil},
@@ -151,10 +161,14 @@ var strategies = map[string]entry{
 	"Role":                             {rbac_role.Strategy, nil},
 	"RoleBinding":                      {rbac_rolebinding.Strategy, nil},
 	"DeviceClass":                      {resource_deviceclass.Strategy, nil},
+	"DeviceTaintRule":                  {resource_devicetaintrule.Strategy, resource_devicetaintrule.StatusStrategy},
 	"ResourceClaim":                    {resource_resourceclaim.NewStrategy(nil, anybody), resource_resourceclaim.NewStatusStrategy(resource_resourceclaim.NewStrategy(nil, anybody))},
 	"ResourceClaimTemplate":            {resource_resourceclaimtemplate.NewStrategy(nil), nil},
 	"ResourceSlice":                    {resource_resourceslice.Strategy, nil},
 	"PriorityClass":                    {scheduling_priorityclass.Strategy, nil},
+	"PodGroup":                         {scheduling_podgroup.NewStrategy(), scheduling_podgroup.NewStatusStrategy(scheduling_podgroup.NewStrategy())},
+	"Workload":                         {scheduling_workload.Strategy, nil},
+	"StorageVersionMigration":          {storagemigration_storagemigration.Strategy, storagemigration_storagemigration.StatusStrategy},
 	"CSIDriver":                        {storage_csidriver.Strategy, nil},
 	"CSINode":                          {storage_csinode.Strategy, nil},
 	"CSIStorageCapacity":               {storage_csistoragecapacity.Strategy, nil},
