@@ -270,6 +270,7 @@ export {
 } from './selector/label-selector.ts';
 export type { LabelOperator, LabelRequirement, LabelRequirements } from './selector/label-selector.ts';
 export { parseLabelSelector } from './selector/parse-label-selector.ts';
+export { type SelectorResult, compileDeviceSelector } from './scheduling/device-selector.ts';
 export { namedNodes, requiredNodeMatcher, selectorMatcher, termMatcher } from './scheduling/node-selector.ts';
 export type { NodeMatcher } from './scheduling/node-selector.ts';
 export { tolerates } from './scheduling/toleration.ts';

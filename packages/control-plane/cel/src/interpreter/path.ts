@@ -24,7 +24,10 @@ function indexOf(key: Value): number | Failure {
 
 /** Looks up a key, field or index in a map, object or list. Returns undefined if it does not exist. */
 function find(container: Value, key: Value): Value | undefined {
-  if (hasKind(container, 'map')) return container.get(key);
+  if (hasKind(container, 'map')) {
+    const value = container.get(key);
+    return value === undefined ? container.fallback : value;
+  }
   if (hasKind(container, 'made')) return container.fields.get(shortText(key));
   if (!hasKind(container, 'list')) return undefined;
   const index = indexOf(key);

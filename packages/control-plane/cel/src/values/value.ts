@@ -32,6 +32,8 @@ export interface ValueMap {
   readonly size: number;
   get(key: Value): Value | undefined;
   keys(): readonly Value[];
+  /** The result of indexing with a key that the map lacks. Without it, that is an error. */
+  readonly fallback?: Value;
   /** The underlying JSON object, including fields that expressions cannot access. */
   readonly json?: Readonly<Record<string, unknown>>;
 }

@@ -37,7 +37,7 @@ const pattern = new RegExp(
   'u',
 );
 
-function parseVersion(text: string): Value {
+export function parseVersion(text: string): Value {
   if (text === '') return createFailure('Version string empty');
   if (text.split('.').length < 3) return createFailure('No Major.Minor.Patch elements found');
   const [, major = '', minor = '', patch = '', pre] = pattern.exec(text) ?? [];
