@@ -149,13 +149,6 @@ void t.test(
   },
 );
 
-void t.test("a pod gets a warning if it uses a feature for which Flotilla's scheduler would leave it Pending", (t) => {
-  const needs = { resourceClaims: [{ name: 'a', resourceClaimName: 'a' }], schedulingGroup: { podGroupName: 'a' } };
-  t.match(ofPod(needs), [/^spec.resourceClaims: .* stay Pending/u, /^spec.schedulingGroup: .* stay Pending/u]);
-  t.same(ofPod({ ...needs, schedulerName: 'another' }), []);
-  t.end();
-});
-
 void t.test('a TLS Secret gets a warning unless it contains a certificate and the matching private key', async (t) => {
   const { certificate, key } = await makeCertificate({
     subject: { commonName: 'a' },

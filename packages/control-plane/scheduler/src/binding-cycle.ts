@@ -1,13 +1,11 @@
 /**
  * The scheduler's binding cycle, which takes a pod from its reservation on a node to a stored binding. It runs
- * concurrently with the scheduling of other pods. The reservation is undone if the binding fails.
+ * concurrently with the scheduling of other pods.
  */
 import { type Clock, sleep } from '@flotilla/base';
 import type { AnyPlugin, PermitAnswer, Placement } from './framework/plugin.ts';
 import type { Profile } from './framework/profile.ts';
 import type { Stopwatch } from './framework/stopwatch.ts';
-
-export type BindingResult = { readonly outcome: 'bound' } | { readonly outcome: 'denied'; readonly reason: string };
 
 export interface BindingInput {
   readonly profile: Profile;
@@ -20,7 +18,7 @@ export interface BindingInput {
   readonly onWrite: (change: 1 | -1) => void;
 }
 
-type ExtensionPoint = 'reserve' | 'unreserve' | 'permit' | 'preBind' | 'bind' | 'postBind';
+type ExtensionPoint = 'permit' | 'preBind' | 'bind' | 'postBind';
 
 export class BindingCycles {
   readonly #input: BindingInput;
@@ -31,8 +29,6 @@ export class BindingCycles {
       input.profile.plugins.map(({ plugin }) => plugin).filter((plugin) => plugin[point]);
     this.#input = input;
     this.#plugins = {
-      reserve: at('reserve'),
-      unreserve: at('unreserve').toReversed(),
       permit: at('permit'),
       preBind: at('preBind'),
       bind: at('bind'),
@@ -41,46 +37,29 @@ export class BindingCycles {
   }
 
   /**
-   * Runs all Reserve plugins for the placement. If a plugin rejects it, all reservations are undone.
-   * @returns the reason for the rejection, or undefined on success
+   * Runs the Permit and PreBind plugins for the placement. Errors from the plugins are thrown.
+   * @returns the reason if a plugin denies the placement
    */
-  reserve(placement: Placement, stopwatch: Stopwatch | undefined): string | undefined {
-    for (const plugin of this.#plugins.reserve) {
-      stopwatch?.turnTo('Reserve');
-      const rejection = plugin.reserve?.(placement);
-      if (!rejection) continue;
-      this.unreserve(placement, stopwatch);
-      return rejection.reasons.join(', ');
-    }
-    stopwatch?.turnTo(undefined);
-    return undefined;
-  }
-
-  unreserve(placement: Placement, stopwatch: Stopwatch | undefined): void {
-    for (const plugin of this.#plugins.unreserve) {
-      stopwatch?.turnTo('Unreserve');
-      plugin.unreserve?.(placement);
-    }
-  }
-
-  /**
-   * Runs the Permit, PreBind, Bind and PostBind plugins for the placement. Errors from the plugins, such as a failed
-   * binding request, are thrown.
-   */
-  async run(placement: Placement, stopwatch: Stopwatch | undefined): Promise<BindingResult> {
-    const { signal, onWrite } = this.#input;
+  async prepare(placement: Placement, stopwatch: Stopwatch | undefined): Promise<string | undefined> {
+    const { signal } = this.#input;
     for (const plugin of this.#plugins.permit) {
       stopwatch?.turnTo('Permit');
       const permit = plugin.permit?.(placement);
       stopwatch?.turnTo(undefined);
       const answer =
         permit?.outcome === 'wait' ? await answerWithin(permit.answer, permit.timeoutMs, this.#input) : permit;
-      if (answer?.outcome === 'deny') return { outcome: 'denied', reason: answer.reason };
+      if (answer?.outcome === 'deny') return answer.reason;
     }
     for (const plugin of this.#plugins.preBind) {
       stopwatch?.turnTo('PreBind');
       await plugin.preBind?.(placement, signal);
     }
+    return undefined;
+  }
+
+  /** Runs the Bind and PostBind plugins for a prepared placement. A failed binding request is thrown. */
+  async bind(placement: Placement, stopwatch: Stopwatch | undefined): Promise<void> {
+    const { signal, onWrite } = this.#input;
     stopwatch?.turnTo('Bind');
     onWrite(1);
     try {
@@ -92,7 +71,6 @@ export class BindingCycles {
       stopwatch?.turnTo('PostBind');
       plugin.postBind?.(placement);
     }
-    return { outcome: 'bound' };
   }
 }
 

@@ -14,23 +14,26 @@ import {
   pods as podKind,
 } from '@flotilla/api';
 import { type InformerFactory, keyOf } from '@flotilla/api-client';
+import type { DevicePlan } from './nodes/device-table.ts';
+import { followDevices } from './follow-devices.ts';
 import type { ClusterEvent } from './framework/cluster-event.ts';
 import type { Nominations } from './framework/nominations.ts';
-import type { NodeTable } from './nodes/node-table.ts';
+import { groupKeyOf } from './nodes/group-table.ts';
+import type { NodeTable, Place } from './nodes/node-table.ts';
 import { computePodRequests } from './nodes/pod-requests.ts';
 import type { SchedulingQueue } from './queue/scheduling-queue.ts';
 import { storageKinds } from './framework/scheduling-kinds.ts';
 
 export interface ClusterView {
   /** Assumes a pod: accounts for it on a node before its binding appears in the informer cache. */
-  assume(pod: Pod, node: string): void;
+  assume(place: Place): void;
   /** Undoes `assume`, unless the informer cache now shows the pod as bound. */
   forget(pod: Pod): void;
   /**
    * Sets a pod's nominated node, or clears it if `node` is undefined. Pods that were blocked by the previous nomination
    * are retried.
    */
-  nominate(pod: Pod, node: string | undefined): void;
+  nominate(pod: Pod, node: string | undefined, devices?: DevicePlan): void;
   /** Stops listening to the informers. */
   close(): void;
 }
@@ -63,11 +66,11 @@ function countsAlike(a: Pod, b: Pod): boolean {
 export function createClusterView(options: ClusterViewOptions): ClusterView {
   const { informers, nodes, queue, nominations, schedulerNames } = options;
 
-  const nominate = (pod: Pod, node: string | undefined): void => {
+  const nominate = (pod: Pod, node: string | undefined, devices?: DevicePlan): void => {
     const key = keyOf(pod);
     const before = nominations.nodeOf(key);
     if (node === undefined) nominations.remove(key);
-    else nominations.put(key, pod, node);
+    else nominations.put(key, pod, node, devices);
     // Report freed capacity only if the pod has really left its previously nominated node. A pod that is now assumed or
     // bound on that node still uses its resources.
     if (before === undefined || before === node || before === nodes.placeOf(key)) return;
@@ -91,7 +94,7 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
     const [shown, known] = [promiseTo(pod), nominations.nodeOf(keyOf(pod))];
     // A nomination that this leader has made takes precedence until it appears in the pod's status. From then on,
     // `status.nominatedNodeName` is authoritative.
-    if (known === undefined || (old && known === promiseTo(old))) nominate(pod, shown);
+    if (known !== shown && (known === undefined || (old && known === promiseTo(old)))) nominate(pod, shown);
     queue.put(pod);
   };
   const putPod = (old: Pod | undefined, pod: Pod): void => {
@@ -106,31 +109,19 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
   const removePod = (pod: Pod): void => {
     const key = keyOf(pod);
     const node = nodes.placeOf(key) ?? '';
+    const wasNominated = nominations.nodeOf(key) !== undefined;
     queue.remove(key);
     nominate(pod, undefined);
     if (nodes.removePod(key)) queue.notify({ type: 'podRemoved', pod, node, nominated: nominations.podsOn(node) });
-  };
-  const nodeChanged = ({ metadata }: Node, events: readonly ClusterEvent[]): void => {
-    for (const event of events) queue.notify(event);
-    // Retry the pods that are nominated for this node, because the changed node may no longer fit them.
-    if (events.length > 0) for (const key of nominations.keysOn(metadata.name)) queue.reconsider(key);
-  };
-  const putNode = (old: Node | undefined, node: Node): void => {
-    nodes.putNode(node);
-    nodeChanged(node, nodeEvents(old, node));
-  };
-  const removeNode = (node: Node): void => {
-    nodes.removeNode(node.metadata.name);
-    nodeChanged(node, [{ type: 'nodeRemoved', node }]);
+    // Without this pod, its group may have to give up its nominations.
+    const group = wasNominated ? groupKeyOf(pod) : undefined;
+    if (group !== undefined) queue.reconsiderGroup(group);
   };
 
   const stopListening = [
     // Register the node handler first, so that a bound pod's node is already known when the pod's event arrives.
-    informers.informer(nodeKind).onChange({
-      added: (node) => putNode(undefined, node),
-      updated: putNode,
-      deleted: removeNode,
-    }),
+    followNodes(options),
+    ...followDevices({ informers, devices: nodes.devices, queue, podChanged: (pod) => putPod(pod, pod) }),
     informers.informer(podKind).onChange({
       added: (pod) => putPod(undefined, pod),
       updated: putPod,
@@ -140,9 +131,9 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
   ];
 
   return {
-    assume(pod, node) {
-      nodes.putPod(keyOf(pod), pod, node);
-      nominate(pod, undefined);
+    assume(place) {
+      nodes.add(place);
+      nominate(place.pod, undefined);
     },
     nominate,
     forget(pod) {
@@ -155,6 +146,27 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
     },
     close: () => stopListening.forEach((stop) => stop()),
   };
+}
+
+/** Keeps the nodes of the table in step with their informer. Returns the function that unregisters the handlers. */
+function followNodes({ informers, nodes, queue, nominations }: ClusterViewOptions): () => void {
+  const nodeChanged = ({ metadata }: Node, events: readonly ClusterEvent[]): void => {
+    for (const event of events) queue.notify(event);
+    // Retry the pods that are nominated for this node, because the changed node may no longer fit them.
+    if (events.length > 0) for (const key of nominations.keysOn(metadata.name)) queue.reconsider(key);
+  };
+  const putNode = (old: Node | undefined, node: Node): void => {
+    nodes.putNode(node);
+    nodeChanged(node, nodeEvents(old, node));
+  };
+  return informers.informer(nodeKind).onChange({
+    added: (node) => putNode(undefined, node),
+    updated: putNode,
+    deleted(node) {
+      nodes.removeNode(node.metadata.name);
+      nodeChanged(node, [{ type: 'nodeRemoved', node }]);
+    },
+  });
 }
 
 function nodeEvents(old: Node | undefined, node: Node): ClusterEvent[] {

@@ -11,8 +11,9 @@ export {
   readConfiguration,
 } from './config/configuration.ts';
 export { type NodeExplanation, explainPod } from './explain/explain-pod.ts';
+export { explainGroup } from './explain/explain-group.ts';
 export { forecastPlacement } from './explain/forecast.ts';
-export { amountText, nearestMiss } from './explain/nearest-miss.ts';
+export { amountText, nearestMiss } from './framework/nearest-miss.ts';
 export { profileFor, loadProfiles } from './explain/profiles.ts';
 export {
   type ClusterSnapshot,

@@ -33,6 +33,8 @@ const attemptBuckets = exponentialBuckets({ start: 0.001, factor: 2, count: 15 }
 const eventLabels: Readonly<Record<MoveCause, string>> = {
   podAdded: 'UnschedulablePodAdd',
   podChanged: 'UnschedulablePodUpdate',
+  podGroupChanged: 'PodGroupUpdate',
+  devicesChanged: 'ResourceClaimUpdate',
   attemptFailed: 'ScheduleAttemptFailure',
   backoffOver: 'BackoffComplete',
   waitedLongest: 'UnschedulableTimeout',

@@ -38,6 +38,8 @@ export interface UnschedulableReport {
   readonly message: string;
   /** Advice on how to make the pod fit, which is appended to the Event's message. */
   readonly hint: string | undefined;
+  /** True if the pod is faulty, which the condition reports as `SchedulerError`. */
+  readonly isError?: boolean | undefined;
   /** The new value of `status.nominatedNodeName`. Null clears the field, and undefined leaves it unchanged. */
   readonly promisedNode: string | null | undefined;
 }
@@ -156,14 +158,19 @@ function rejectionWriter({ client, podCache, recorder, clock, logger, signal }: 
 
 function statusPatch(
   { metadata: { generation: observedGeneration }, status }: Pod,
-  { message, promisedNode }: UnschedulableReport,
+  { message, promisedNode, isError }: UnschedulableReport,
   nowMs: number,
 ): object | undefined {
   const old = status?.conditions?.find((one) => one.type === 'PodScheduled' && one.status === 'False');
   const isKnown = old?.message === message && old.observedGeneration === observedGeneration;
   if (isKnown && promisedNode === undefined) return undefined;
   const lastTransitionTime = old?.lastTransitionTime ?? timestamp(nowMs);
-  const condition = { type: 'PodScheduled', status: 'False', reason: 'Unschedulable', message };
+  const condition = {
+    type: 'PodScheduled',
+    status: 'False',
+    reason: isError ? 'SchedulerError' : 'Unschedulable',
+    message,
+  };
   return {
     conditions: [{ ...condition, observedGeneration, lastTransitionTime }],
     ...(promisedNode !== undefined && { nominatedNodeName: promisedNode }),

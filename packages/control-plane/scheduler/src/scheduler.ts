@@ -4,17 +4,27 @@
  * while the next cycles run. All scheduling state is rebuilt at the start of a term and discarded at its end.
  */
 import { type Pod, pods } from '@flotilla/api';
-import { type InformerFactory, isConflict, isLeaderFenced, isNotFound, keyOf } from '@flotilla/api-client';
-import { AssertionFailure, type Clock, type Logger, type Randomness, assert, errorMessageOf } from '@flotilla/base';
+import {
+  type ApiClient,
+  type EventRecorder,
+  type InformerFactory,
+  isConflict,
+  isNotFound,
+  keyOf,
+} from '@flotilla/api-client';
+import { type Clock, type Logger, type Randomness, assert, errorMessageOf } from '@flotilla/base';
+import { isFatal } from './framework/api-writes.ts';
 import { BindingCycles } from './binding-cycle.ts';
 import { type ClusterView, createClusterView } from './cluster-view.ts';
-import { nearestMiss } from './explain/nearest-miss.ts';
+import { nearestMiss } from './framework/nearest-miss.ts';
+import { GroupCycle } from './framework/group-cycle.ts';
 import { Nominations } from './framework/nominations.ts';
-import type { Placement, PostFilterResult, QueuedPod, UnschedulablePod } from './framework/plugin.ts';
+import type { Placement, PostFilterResult, QueuedPod, Setback, UnschedulablePod } from './framework/plugin.ts';
 import type { Profile } from './framework/profile.ts';
 import type { Diagnosis } from './framework/rejection.ts';
 import { SchedulingCycles } from './framework/scheduling-cycle.ts';
 import { Stopwatch } from './framework/stopwatch.ts';
+import { GroupScheduler, type ProfileParts } from './group-scheduler.ts';
 import type { AttemptResult, SchedulerMetrics } from './metrics.ts';
 import { NodeTable } from './nodes/node-table.ts';
 import type { PodReports } from './pod-reports.ts';
@@ -25,6 +35,8 @@ export interface SchedulerOptions {
   /** One profile for each `schedulerName`. */
   readonly profiles: readonly Profile[];
   readonly reports: PodReports;
+  readonly client: ApiClient;
+  readonly recorder: EventRecorder;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger;
@@ -46,16 +58,10 @@ const turnMaxMs = 10;
  */
 const writesMax = 400;
 
-interface Scheduled {
-  readonly profile: Profile;
-  readonly cycles: SchedulingCycles;
-  readonly binding: BindingCycles;
-}
-
 /** One attempt to schedule a pod. */
 interface Attempt {
   readonly queued: QueuedPod;
-  readonly scheduled: Scheduled;
+  readonly scheduled: ProfileParts;
   readonly startedMs: number;
   /** Times the extension points. It is undefined unless this attempt was sampled for metrics. */
   readonly stopwatch: Stopwatch | undefined;
@@ -78,9 +84,10 @@ class Term {
   readonly #options: SchedulerOptions;
   readonly #nodes = new NodeTable();
   readonly #nominations = new Nominations();
-  readonly #profiles: ReadonlyMap<string, Scheduled>;
+  readonly #profiles: ReadonlyMap<string, ProfileParts>;
   readonly #queue: SchedulingQueue;
   readonly #view: ClusterView;
+  readonly #groups: GroupScheduler;
   readonly #signal: AbortSignal;
   readonly #background = new Set<Promise<void>>();
   /** The number of binding writes that are queued or in flight. */
@@ -98,14 +105,12 @@ class Term {
       if (change < 0) this.#wake();
     };
     this.#profiles = new Map(
-      profiles.map((profile) => [
-        profile.schedulerName,
-        {
-          profile,
-          cycles: new SchedulingCycles({ nodes, profile, nominations, randomness }),
-          binding: new BindingCycles({ profile, clock, signal, onWrite }),
-        },
-      ]),
+      profiles.map((profile) => {
+        const cycles = new SchedulingCycles({ nodes, profile, nominations, randomness });
+        const groupCycle = new GroupCycle({ nodes, profile, nominations, cycles });
+        const binding = new BindingCycles({ profile, clock, signal, onWrite });
+        return [profile.schedulerName, { profile, cycles, groupCycle, binding, reservations: groupCycle.reservations }];
+      }),
     );
     const queue = createSchedulingQueue({
       profiles,
@@ -119,9 +124,22 @@ class Term {
     metrics?.watchQueue(() => queue.sizes);
     const schedulerNames = new Set(this.#profiles.keys());
     this.#view = createClusterView({ informers, nodes, queue, nominations, schedulerNames });
+    this.#groups = new GroupScheduler({
+      ...options,
+      nodes,
+      queue,
+      nominations,
+      signal,
+      view: this.#view,
+      profiles: this.#profiles,
+      inBackground: (work) => this.#inBackground(work),
+      giveUp: (queued, reason) => this.#giveUp(queued, reason),
+      release: (profile, setback) => this.#release(profile, setback),
+    });
   }
 
   close(): void {
+    this.#groups.close();
     this.#view.close();
     this.#queue.close();
   }
@@ -167,6 +185,7 @@ class Term {
     const { pod } = queued;
     const scheduled = this.#profiles.get(pod.spec.schedulerName ?? '');
     assert(scheduled !== undefined, 'the queue holds only pods of its own profiles');
+    if (pod.spec.schedulingGroup && this.#groups.schedule(queued, scheduled)) return;
     const { clock, metrics } = this.#options;
     const startedMs = clock.monotonicMs();
     const stopwatch = metrics?.takesSample(startedMs) ? new Stopwatch(clock) : undefined;
@@ -178,12 +197,13 @@ class Term {
       this.#attempted('unschedulable', attempt);
       return;
     }
-    const placement: Placement = { pod, node: result.node };
-    this.#view.assume(pod, result.node);
-    const rejected = scheduled.binding.reserve(placement, stopwatch);
+    const place = scheduled.cycles.placeOn(pod, this.#nodes.rowOf(result.node) ?? -1);
+    const placement: Placement = { pod, node: result.node, devices: place.devices };
+    this.#view.assume(place);
+    const rejected = scheduled.reservations.reserve(placement, stopwatch);
     if (rejected === undefined) return this.#inBackground(this.#bind(attempt, placement));
     this.#attempted('unschedulable', attempt);
-    this.#giveUp(queued, placement, rejected);
+    this.#giveUp(queued, rejected);
   }
 
   /**
@@ -207,14 +227,31 @@ class Term {
     // Requeue the pod only after its nomination has been updated. Otherwise clearing its own nomination would emit an
     // event that retries the pod.
     this.#queue.rejected(queued, diagnosis.rejectedBy);
+    this.#release(scheduled.profile, { pods: [pod], nodes: this.#nodes, diagnosis, isGang: false });
     const nowNominated = this.#nominations.nodeOf(key);
     this.#inBackground(
       this.#options.reports.unschedulable(pod, {
         message: result?.outcome === 'helpless' ? `${diagnosis.message} ${result.message}` : diagnosis.message,
         hint: nearestMiss(pod, this.#nodes, diagnosis),
+        isError: diagnosis.isError,
         promisedNode: nowNominated === promisedNode ? undefined : (nowNominated ?? null),
       }),
     );
+  }
+
+  #release({ plugins }: Profile, setback: Setback): void {
+    const { logger } = this.#options;
+    const signal = this.#signal;
+    for (const { plugin } of plugins) {
+      const release = plugin.release?.(setback, signal);
+      this.#inBackground(
+        release?.catch((error: unknown) => {
+          if (isFatal(error)) throw error;
+          if (!signal.aborted)
+            logger.warn('failed to release what pending pods hold', { plugin: plugin.name, err: error });
+        }),
+      );
+    }
   }
 
   async #makeRoom(
@@ -224,7 +261,7 @@ class Term {
     try {
       await freeCapacity(this.#signal);
     } catch (error) {
-      if (isLeaderFenced(error) || error instanceof AssertionFailure) throw error;
+      if (isFatal(error)) throw error;
       if (this.#signal.aborted) return;
       this.#options.logger.warn('preemption failed', { node, err: error });
       this.#queue.reconsider(key);
@@ -233,29 +270,30 @@ class Term {
 
   async #bind(attempt: Attempt, placement: Placement): Promise<void> {
     const { queued, stopwatch } = attempt;
-    const { binding } = attempt.scheduled;
+    const { binding, reservations } = attempt.scheduled;
     const { clock, reports, logger, metrics } = this.#options;
     const { pod, node } = placement;
     try {
       const reporting = reports.withdraw(pod);
       if (reporting) await reporting;
-      const result = await binding.run(placement, stopwatch);
-      if (result.outcome === 'denied') {
-        binding.unreserve(placement, stopwatch);
+      const denial = await binding.prepare(placement, stopwatch);
+      if (denial !== undefined) {
+        reservations.unreserve(placement, stopwatch);
         this.#attempted('unschedulable', attempt);
-        return this.#giveUp(queued, placement, result.reason);
+        return this.#giveUp(queued, denial);
       }
+      await binding.bind(placement, stopwatch);
       reports.scheduled(pod, node);
       this.#attempted('scheduled', attempt);
       metrics?.placed(queued.attempts, (clock.monotonicMs() - queued.queuedMs) / 1000);
     } catch (error) {
-      binding.unreserve(placement, stopwatch);
+      reservations.unreserve(placement, stopwatch);
       this.#attempted('error', attempt);
-      if (isLeaderFenced(error) || error instanceof AssertionFailure) throw error;
+      if (isFatal(error)) throw error;
       if (!this.#signal.aborted && !isNotFound(error) && !isConflict(error)) {
         logger.warn('binding failed', { pod: keyOf(pod), node, err: error });
       }
-      this.#giveUp(queued, placement, errorMessageOf(error));
+      this.#giveUp(queued, errorMessageOf(error));
     }
   }
 
@@ -268,7 +306,8 @@ class Term {
    * Releases the node of a pod whose reservation or binding failed, and requeues the pod with backoff. The pod is not
    * requeued if it was deleted or has been bound in the meantime.
    */
-  #giveUp(queued: QueuedPod, { pod }: Placement, reason: string): void {
+  #giveUp(queued: QueuedPod, reason: string): void {
+    const { pod } = queued;
     const { informers, reports } = this.#options;
     this.#view.forget(pod);
     const current: Pod | undefined = informers.informer(pods).get(keyOf(pod));
@@ -278,7 +317,8 @@ class Term {
     reports.failed(pod, reason);
   }
 
-  #inBackground(work: Promise<void>): void {
+  #inBackground(work: Promise<void> | undefined): void {
+    if (!work) return;
     const watched = work.catch((error: unknown) => {
       this.#failure ??= { error };
       this.#wake();

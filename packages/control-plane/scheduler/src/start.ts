@@ -12,6 +12,8 @@ import {
   createEventRecorder,
   createInformerFactory,
   createLeaderElector,
+  isForbidden,
+  isNotFound,
   sharingParts,
   withoutManagedFields,
   type Replication,
@@ -29,7 +31,7 @@ import {
 import { type ProfilePlan, composeProfile, planProfile } from './config/compose-profile.ts';
 import { type SchedulerConfiguration, defaultConfiguration } from './config/configuration.ts';
 import type { PluginContext } from './framework/plugin.ts';
-import { schedulingKinds } from './framework/scheduling-kinds.ts';
+import { optionalKinds, schedulingKinds } from './framework/scheduling-kinds.ts';
 import type { SchedulerMetrics } from './metrics.ts';
 import { leanPod } from './nodes/lean-pod.ts';
 import { createPodReports } from './pod-reports.ts';
@@ -72,6 +74,13 @@ export interface RunningScheduler extends Running {
  */
 const readHints = { omitManagedFields: true, coalesceMs: 25 };
 
+/** Tells a kind that the API server does not offer to the scheduler from a failure. Its cache then counts as empty. */
+const isCollectionGone = (error: unknown): Promise<boolean> =>
+  Promise.resolve(
+    isNotFound(error) ||
+      (isForbidden(error) && optionalKinds.some(({ plural }) => plural === error.status.details?.kind)),
+  );
+
 /**
  * Starts a scheduler replica.
  * @throws OperatingError `INVALID_OPTIONS` or `INVALID_PROFILE` if the configuration is invalid
@@ -89,7 +98,7 @@ export async function startScheduler(options: StartSchedulerOptions): Promise<Ru
   const plans = await Promise.all(
     configuration.profiles.map((profile) => planProfile(profile, configuration.directory)),
   );
-  const informers = createInformerFactory(client, { clock, randomness, logger, hints: readHints });
+  const informers = createInformerFactory(client, { clock, randomness, logger, hints: readHints, isCollectionGone });
   const sharePods = sharingParts<Pod>();
   const podCache = informers.informer(pods, { transform: (pod) => sharePods(leanPod(pod)) });
   for (const kind of schedulingKinds) {
@@ -170,7 +179,12 @@ function pluginContext(client: ApiClient, { informers, clock, randomness, logger
 
 async function lead({ client, electedRevision, signal }: LeaderTerm, dependencies: Dependencies): Promise<void> {
   const { plans, configuration, metrics, informers, clock, randomness, logger } = dependencies;
-  await informers.waitForRevision(electedRevision, signal);
+  await informers.waitForSync(signal);
+  // The cache of a kind that is not served stays at revision 0.
+  const served = schedulingKinds.filter(
+    (kind) => !optionalKinds.includes(kind) || informers.informer(kind).revision > 0,
+  );
+  await Promise.all(served.map((kind) => informers.informer(kind).waitForRevision(electedRevision, signal)));
   const context = pluginContext(client, dependencies);
   const { recorder } = context;
   const profiles = plans.map((plan) => composeProfile(plan, context));
@@ -180,7 +194,19 @@ async function lead({ client, electedRevision, signal }: LeaderTerm, dependencie
   const backoffMaxMs = podMaxBackoffSeconds * 1000;
   try {
     await runScheduler(
-      { informers, profiles, reports, clock, randomness, logger, metrics, backoffInitialMs, backoffMaxMs },
+      {
+        informers,
+        profiles,
+        reports,
+        client,
+        recorder,
+        clock,
+        randomness,
+        logger,
+        metrics,
+        backoffInitialMs,
+        backoffMaxMs,
+      },
       signal,
     );
   } finally {

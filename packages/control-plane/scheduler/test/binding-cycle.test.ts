@@ -100,25 +100,6 @@ t.test(
   },
 );
 
-for (const [need, spec, why] of [
-  ['devices', { resourceClaims: [{ name: 'gpu', resourceClaimName: 'gpu' }] }, /\(resourceClaims\) is not supported/],
-  ['a gang', { schedulingGroup: { podGroupName: 'gang' } }, /scheduling groups are not supported/],
-] as const) {
-  t.test(
-    `the scheduler leaves a pod that needs ${need} pending and reports that the feature is not supported`,
-    async (t) => {
-      const { client, run, place, pod: get } = await cluster(t);
-      // The pod also requests more CPU than the node has. The message must still name the unsupported feature, because a
-      // larger node would not help.
-      await client.resource(nodes).create(node('a'));
-      await client.resource(pods).create(pod('needy', { ...spec, cpu: '5' }));
-      await run(1000);
-      t.equal((await get('needy')).status?.phase, 'Pending');
-      t.match(await place('needy'), why);
-    },
-  );
-}
-
 t.test(
   'the scheduler limits pending bindings, so a high-priority pod does not wait behind all pods that were created before it',
   async (t) => {

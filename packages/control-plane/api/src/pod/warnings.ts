@@ -38,7 +38,6 @@ export function podWarnings({ metadata, spec }: PodTemplateSpec, prefix: string)
   const ports = containers.flatMap(({ item, at }) => checkEach(item.ports, `${at}.ports`, placed));
   return [
     ...placementWarnings(spec, path),
-    ...unschedulableWarnings(spec, path),
     ...Object.keys(metadata?.annotations ?? {}).flatMap((key) => {
       const advice = getOwnEntry(deadAnnotations, key);
       return advice === undefined ? [] : [`${prefix}metadata.annotations[${key}]: ${advice}`];
@@ -113,17 +112,6 @@ function placementWarnings(
       ),
     ]),
   ];
-}
-
-/** Returns warnings for fields that Flotilla's scheduler does not support and that would leave the pod Pending. */
-function unschedulableWarnings(spec: PodSpec, path: string): readonly string[] {
-  const { nodeName = '', schedulerName = 'default-scheduler', resourceClaims = [], schedulingGroup } = spec;
-  if (nodeName !== '' || schedulerName !== 'default-scheduler') return [];
-  const pending = "by Flotilla's scheduler; such pods stay Pending unless another scheduler places them";
-  return applicableWarnings(
-    [resourceClaims.length > 0, `${path}.resourceClaims: dynamic resource allocation is not supported ${pending}`],
-    [schedulingGroup !== undefined, `${path}.schedulingGroup: PodGroups are not supported ${pending}`],
-  );
 }
 
 function selectorWarnings(

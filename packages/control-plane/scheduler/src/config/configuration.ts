@@ -37,6 +37,7 @@ export const extensionPoints = [
   'preFilter',
   'filter',
   'postFilter',
+  'podGroupPostFilter',
   'preScore',
   'score',
   'reserve',
@@ -99,7 +100,8 @@ const everyNode = v.nullish(
 const extendersMessage = 'are not supported; write a plugin and name its file under profiles[].plugins';
 const noExtenders = v.nullish(v.pipe(v.array(anything, extendersMessage), v.empty(extendersMessage)));
 const durationPattern = /^(?=.*[1-9])(?:(\d+)m)?(?:(\d+)s)?$/;
-const duration = converted(text(durationPattern, 'a duration such as 15s'), (value) => {
+/** A duration in seconds. */
+export const duration = converted(text(durationPattern, 'a duration such as 15s'), (value) => {
   const [, minutes = 0, seconds = 0] = durationPattern.exec(value) ?? [];
   return Number(minutes) * 60 + Number(seconds);
 });

@@ -21,6 +21,7 @@ import {
 import type { AnyPlugin, PluginContext } from '../framework/plugin.ts';
 import { defaultBinder } from '../plugins/default-binder/default-binder.ts';
 import { defaultPreemption } from '../plugins/default-preemption/default-preemption.ts';
+import { dynamicResources } from '../plugins/dynamic-resources/dynamic-resources.ts';
 import { imageLocality } from '../plugins/image-locality/image-locality.ts';
 import { interPodAffinity } from '../plugins/inter-pod-affinity/inter-pod-affinity.ts';
 import { nodeAffinity } from '../plugins/node-affinity/node-affinity.ts';
@@ -35,16 +36,17 @@ import {
 } from '../plugins/node-resources/scoring-strategy.ts';
 import { nodeUnschedulable } from '../plugins/node-unschedulable/node-unschedulable.ts';
 import { nodeVolumeLimits } from '../plugins/node-volume-limits/node-volume-limits.ts';
+import { gangScheduling, topologyPlacement } from '../plugins/pod-groups/pod-groups.ts';
 import { createGroupSelector } from '../plugins/pod-topology-spread/pod-group.ts';
 import { podTopologySpread } from '../plugins/pod-topology-spread/pod-topology-spread.ts';
 import { prioritySort } from '../plugins/priority-sort/priority-sort.ts';
 import { schedulingGates } from '../plugins/scheduling-gates/scheduling-gates.ts';
 import { taintToleration } from '../plugins/taint-toleration/taint-toleration.ts';
-import { unsupportedNeeds } from '../plugins/unsupported-needs/unsupported-needs.ts';
 import { volumeBinding } from '../plugins/volume-binding/volume-binding.ts';
 import { volumeRestrictions } from '../plugins/volume-restrictions/volume-restrictions.ts';
 import { volumeZone } from '../plugins/volume-zone/volume-zone.ts';
 import { addedAffinity } from './added-affinity.ts';
+import { duration } from './configuration.ts';
 
 /**
  * Validates a plugin's arguments and returns a function that creates the plugin. Invalid arguments are passed to
@@ -127,8 +129,8 @@ export interface TableEntry {
 export const pluginTable: readonly TableEntry[] = [
   { name: 'SchedulingGates', factory: plain(() => schedulingGates) },
   { name: 'PrioritySort', factory: plain(() => prioritySort) },
-  { name: 'NodeUnschedulable', factory: plain(() => nodeUnschedulable) },
   { name: 'NodeName', factory: plain(() => nodeName) },
+  { name: 'NodeUnschedulable', factory: plain(() => nodeUnschedulable) },
   { name: 'TaintToleration', factory: plain(() => taintToleration), weight: 3 },
   {
     name: 'NodeAffinity',
@@ -186,7 +188,13 @@ export const pluginTable: readonly TableEntry[] = [
     ),
     weight: 2,
   },
-  { name: 'UnsupportedNeeds', factory: plain(() => unsupportedNeeds) },
+  {
+    name: 'DynamicResources',
+    factory: withArgs({ bindingTimeout: optional(duration, 600), filterTimeout: optional(duration) }, (context, args) =>
+      dynamicResources(context, { bindingTimeoutSeconds: args.bindingTimeout }),
+    ),
+    weight: 2,
+  },
   {
     name: 'DefaultPreemption',
     factory: withArgs(
@@ -203,5 +211,7 @@ export const pluginTable: readonly TableEntry[] = [
     factory: withArgs({ resources: weightedResources }, (_context, args) => nodeResourcesBalancedAllocation(args)),
   },
   { name: 'ImageLocality', factory: plain(() => imageLocality) },
+  { name: 'GangScheduling', factory: plain(() => gangScheduling) },
+  { name: 'TopologyPlacementGenerator', factory: plain(() => topologyPlacement) },
   { name: 'DefaultBinder', factory: plain(({ client }) => defaultBinder(client)) },
 ];

@@ -7,8 +7,11 @@ import { setMaxListeners } from 'node:events';
 import {
   type Kind,
   type KubeObject,
-  type Node,
-  type Pod,
+  deviceClasses,
+  deviceTaintRules,
+  podGroups,
+  resourceClaims,
+  resourceSlices,
   isFinished,
   isTerminating,
   namespaces,
@@ -16,11 +19,19 @@ import {
   parseApiVersion,
   pods as podKind,
 } from '@flotilla/api';
-import { type ApiClient, type Indexer, createIndexer, keyOf } from '@flotilla/api-client';
+import {
+  type ApiClient,
+  type Indexer,
+  type ResourceType,
+  createIndexer,
+  isForbidden,
+  isNotFound,
+  keyOf,
+} from '@flotilla/api-client';
 import { type Randomness, createManualClock, silentLogger, systemRandomness } from '@flotilla/base';
 import { Nominations } from '../framework/nominations.ts';
 import type { PluginContext } from '../framework/plugin.ts';
-import { schedulingKinds } from '../framework/scheduling-kinds.ts';
+import { optionalKinds, schedulingKinds } from '../framework/scheduling-kinds.ts';
 import { NodeTable } from '../nodes/node-table.ts';
 
 export interface ClusterSnapshot {
@@ -47,17 +58,44 @@ export async function readSnapshot(client: ApiClient, signal?: AbortSignal): Pro
   // All kinds are listed concurrently and each request adds an abort listener, so lift the limit on the number of
   // listeners.
   if (signal) setMaxListeners(0, signal);
-  const list = async (kind: Kind): Promise<readonly KubeObject[]> =>
-    (await client.resource(kind).list({ ...(signal && { signal }) })).items;
+  const list = async (kind: Kind): Promise<readonly KubeObject[]> => {
+    try {
+      return (await client.resource(kind).list({ ...(signal && { signal }) })).items;
+    } catch (error) {
+      if (optionalKinds.includes(kind) && (isNotFound(error) || isForbidden(error))) return [];
+      throw error;
+    }
+  };
   return buildSnapshot((await Promise.all(schedulingKinds.map(list))).flat());
 }
 
-/** Builds a node table from the snapshot's nodes and the unfinished pods that are bound to them. */
-export function buildNodeTable({ caches }: ClusterSnapshot): NodeTable {
+/** Returns the snapshot's objects of one kind. The cast is safe because each cache holds only objects of its own kind. */
+export const objectsOf = <T extends KubeObject>(
+  { caches }: ClusterSnapshot,
+  { plural }: ResourceType<T>,
+): readonly T[] => (caches.get(plural)?.list() ?? []) as readonly T[];
+
+/**
+ * Builds a node table with the snapshot's PodGroups, DeviceClasses, taint rules and claims, but without nodes, pods and
+ * slices. Taking a pod out of the table frees its devices.
+ */
+export function buildEmptyTable(snapshot: ClusterSnapshot): NodeTable {
   const table = new NodeTable();
-  // The type casts are safe because each cache holds only objects of its own kind.
-  for (const node of caches.get(nodeKind.plural)?.list() ?? []) table.putNode(node as Node);
-  for (const pod of (caches.get(podKind.plural)?.list() ?? []) as readonly Pod[]) {
+  const { inventory, ledger } = table.devices;
+  ledger.followPods(true);
+  for (const group of objectsOf(snapshot, podGroups)) table.groups.byKey.set(keyOf(group), group);
+  for (const one of objectsOf(snapshot, deviceClasses)) inventory.setClass(one.metadata.name, one);
+  for (const rule of objectsOf(snapshot, deviceTaintRules)) inventory.setRule(rule.metadata.name, rule);
+  for (const claim of objectsOf(snapshot, resourceClaims)) ledger.put(claim);
+  return table;
+}
+
+/** Builds a node table from the snapshot's nodes and devices, and the unfinished pods that are bound to the nodes. */
+export function buildNodeTable(snapshot: ClusterSnapshot): NodeTable {
+  const table = buildEmptyTable(snapshot);
+  for (const node of objectsOf(snapshot, nodeKind)) table.putNode(node);
+  for (const slice of objectsOf(snapshot, resourceSlices)) table.devices.inventory.putSlice(slice);
+  for (const pod of objectsOf(snapshot, podKind)) {
     const node = pod.spec.nodeName ?? '';
     if (node !== '' && !isFinished(pod)) table.putPod(keyOf(pod), pod, node);
   }
@@ -65,9 +103,9 @@ export function buildNodeTable({ caches }: ClusterSnapshot): NodeTable {
 }
 
 /** Collects the `status.nominatedNodeName` of every pending pod in the snapshot. */
-export function collectNominations({ caches }: ClusterSnapshot): Nominations {
+export function collectNominations(snapshot: ClusterSnapshot): Nominations {
   const nominations = new Nominations();
-  for (const pod of (caches.get(podKind.plural)?.list() ?? []) as readonly Pod[]) {
+  for (const pod of objectsOf(snapshot, podKind)) {
     const node = pod.status?.nominatedNodeName ?? '';
     const isWaiting = (pod.spec.nodeName ?? '') === '' && !isFinished(pod) && !isTerminating(pod);
     if (isWaiting && node !== '') nominations.put(keyOf(pod), pod, node);

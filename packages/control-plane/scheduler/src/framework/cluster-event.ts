@@ -32,6 +32,8 @@ export type ClusterEvent =
       readonly nominated?: readonly Pod[];
     }
   | { readonly type: 'namespaceLabelsChanged' }
+  /** Devices were published or deallocated, or a DeviceClass or a DeviceTaintRule changed. */
+  | { readonly type: 'devicesChanged' }
   /** A PVC, PersistentVolume, StorageClass, CSIDriver, CSINode or CSIStorageCapacity was added or changed. */
   | { readonly type: 'storageChanged'; readonly object: KubeObject };
 
@@ -68,5 +70,6 @@ export const everyEvent: Required<EventsOfInterest> = {
   podPlaced: always,
   podRemoved: always,
   namespaceLabelsChanged: always,
+  devicesChanged: always,
   storageChanged: always,
 };

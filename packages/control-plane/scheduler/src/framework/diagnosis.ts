@@ -8,12 +8,14 @@ export function diagnoseRejections(
 ): Diagnosis {
   const rejections: (PluginRejection | undefined)[] = [];
   const rejectedBy = new Set<string>();
+  let isError = false;
   for (const row of nodes.rows()) {
     const rejection = rejectionOf(row);
     rejections[row] = rejection;
     if (rejection) rejectedBy.add(rejection.plugin);
+    isError ||= rejection?.rejection.isError === true;
   }
-  return { message: countedReasons(nodes.nodeCount, rejections), rejectedBy, rejections };
+  return { message: countedReasons(nodes.nodeCount, rejections), rejectedBy, rejections, isError };
 }
 
 /**

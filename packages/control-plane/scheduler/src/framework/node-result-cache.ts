@@ -44,6 +44,8 @@ export class NodeResultCache {
   readonly #plain: readonly ReadyScorer[];
   readonly #raw: readonly Column[];
   readonly #rejections: (PluginRejection | undefined)[] = [];
+  /** The rejections that are errors, by row. */
+  readonly #errors = new Map<number, PluginRejection>();
   #ranking = new Ranking(0);
   /** The position in the node table's change log up to which the cached results are current. */
   #seen = -Infinity;
@@ -74,6 +76,11 @@ export class NodeResultCache {
     return this.#raw.filter(({ nonZero }) => nonZero > 0);
   }
 
+  /** One of the rejections that are errors, if there are any. */
+  get error(): PluginRejection | undefined {
+    return this.#errors.size === 0 ? undefined : this.#errors.values().next().value;
+  }
+
   rejection(row: number): PluginRejection | undefined {
     return this.#rejections[row];
   }
@@ -91,6 +98,8 @@ export class NodeResultCache {
     const candidate = this.#nodes.isCandidate(row);
     const rejection = candidate ? runFilters(this.#filters, this.#pod, this.#nodes, row) : undefined;
     this.#rejections[row] = rejection;
+    if (rejection?.rejection.isError) this.#errors.set(row, rejection);
+    else if (this.#errors.size > 0) this.#errors.delete(row);
     if (!candidate || rejection) return this.#ranking.set(row, -Infinity);
     let sum = 0;
     for (const scorer of this.#plain) sum += scorer.weight * this.#score(scorer, row);

@@ -3,6 +3,7 @@
  * resources on that node yet, but pods of lower priority must not take the freed capacity in the meantime.
  */
 import { type Pod } from '@flotilla/api';
+import type { DevicePlan } from '../nodes/device-table.ts';
 import type { NodeTable, Place } from '../nodes/node-table.ts';
 import { computePodRequests } from '../nodes/pod-requests.ts';
 
@@ -19,6 +20,7 @@ interface Nomination {
   readonly key: string;
   readonly pod: Pod;
   readonly node: string;
+  readonly devices: DevicePlan | undefined;
 }
 
 export class Nominations {
@@ -28,10 +30,11 @@ export class Nominations {
   /**
    * Records that a pod is nominated to a node, replacing any earlier nomination of the pod.
    * @param key the pod's `namespace/name`
+   * @param devices the devices that the pod will take, although they may still be in use
    */
-  put(key: string, pod: Pod, node: string): void {
+  put(key: string, pod: Pod, node: string, devices?: DevicePlan): void {
     this.remove(key);
-    const nomination = { key, pod, node };
+    const nomination = { key, pod, node, devices };
     this.#byKey.set(key, nomination);
     const there = this.#byNode.get(node) ?? new Set<Nomination>();
     this.#byNode.set(node, there.add(nomination));
@@ -44,6 +47,17 @@ export class Nominations {
     const there = this.#byNode.get(nomination.node);
     there?.delete(nomination);
     if (there?.size === 0) this.#byNode.delete(nomination.node);
+  }
+
+  /** Calls `run` while the pods are not nominated, so that the members of a group don't stand in each other's way. */
+  without<T>(keys: readonly string[], run: () => T): T {
+    const own = keys.flatMap((key) => this.#byKey.get(key) ?? []);
+    for (const { key } of own) this.remove(key);
+    try {
+      return run();
+    } finally {
+      for (const { key, pod, node, devices } of own) this.put(key, pod, node, devices);
+    }
   }
 
   /** Returns the name of the node that a pod is nominated to, if any. */
@@ -67,8 +81,8 @@ export class Nominations {
   placesBefore(pod: Pod, nodes: NodeTable, row: number): readonly Place[] {
     if (this.#byNode.size === 0) return [];
     const places: Place[] = [];
-    for (const { key, pod: other } of this.#byNode.get(nodes.nameOf(row)) ?? []) {
-      if (goesBefore(other, pod)) places.push({ key, pod: other, row, requests: computePodRequests(other) });
+    for (const { key, pod: other, devices } of this.#byNode.get(nodes.nameOf(row)) ?? []) {
+      if (goesBefore(other, pod)) places.push({ key, pod: other, row, requests: computePodRequests(other), devices });
     }
     return places;
   }

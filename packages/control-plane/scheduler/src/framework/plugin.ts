@@ -15,8 +15,10 @@
 import type { KubeObject, Pod, StringMap } from '@flotilla/api';
 import type { ApiClient, EventRecorder, Indexer, ReadonlyIndexer, ResourceType } from '@flotilla/api-client';
 import type { Clock, Logger, Randomness } from '@flotilla/base';
-import type { NodeTable } from '../nodes/node-table.ts';
+import type { DevicePlan } from '../nodes/device-table.ts';
+import type { NodeTable, Place } from '../nodes/node-table.ts';
 import type { EventsOfInterest } from './cluster-event.ts';
+import type { GroupCycle, GroupDemand } from './group-cycle.ts';
 import type { Diagnosis, PluginRejection, Rejection } from './rejection.ts';
 
 /** A pod's entry in the scheduling queue. */
@@ -84,6 +86,38 @@ export type PermitResult =
 export interface Placement {
   readonly pod: Pod;
   readonly node: string;
+  /** @internal */
+  readonly devices?: DevicePlan | undefined;
+}
+
+/** The input of podGroupPostFilter: a group of which too few pods fit. @internal */
+export interface UnschedulableGroup {
+  readonly demand: GroupDemand;
+  readonly nodes: NodeTable;
+  readonly cycle: GroupCycle;
+  /** The nodes for which members are nominated. */
+  readonly promisedNodes: ReadonlySet<string>;
+}
+
+/** @internal */
+export type GroupPostFilterResult =
+  | {
+      readonly outcome: 'nominate';
+      readonly places: readonly Place[];
+      readonly victims: readonly Place[];
+      readonly message: string;
+      freeCapacity(signal: AbortSignal): Promise<void>;
+    }
+  | Extract<PostFilterResult, { readonly outcome: 'helpless' }>;
+
+/** Pods that remain pending after an attempt. @internal */
+export interface Setback {
+  readonly pods: readonly Pod[];
+  readonly nodes: NodeTable;
+  /** Why they don't fit, or undefined if their binding failed. */
+  readonly diagnosis: Diagnosis | undefined;
+  /** True if they are a gang, which must not keep anything while it waits. */
+  readonly isGang: boolean;
 }
 
 /**
@@ -119,6 +153,10 @@ export interface Plugin<F = undefined, S = undefined> {
   filter?(pod: Pod, nodes: NodeTable, row: number, state: F): Rejection | undefined;
   /** Runs when no node is feasible. It may free capacity on a node, for example by preemption. */
   postFilter?(unschedulable: UnschedulablePod): PostFilterResult;
+  /** Runs when too few pods of a group fit. It must leave the node table as it was. @internal */
+  podGroupPostFilter?(unschedulable: UnschedulableGroup): GroupPostFilterResult;
+  /** Gives up what earlier attempts have stored for pods that remain pending. @internal */
+  release?(setback: Setback, signal: AbortSignal): Promise<void>;
   /**
    * Computes the state for `score`, or skips scoring for this pod.
    * @param fitting returns the node table rows of the feasible nodes. It returns no rows to a plugin that implements

@@ -21,6 +21,10 @@ export interface Rejection {
    * pod.
    */
   readonly remedy?: string;
+  /** Of the rejections with a remedy, the one with the highest closeness is reported. Default: 0. @internal */
+  readonly closeness?: number;
+  /** True if the pod itself is faulty. It then stays pending even if other nodes would accept it. @internal */
+  readonly isError?: boolean;
 }
 
 export interface Shortfall {
@@ -50,4 +54,6 @@ export interface Diagnosis {
    * Node object.
    */
   readonly rejections: readonly (PluginRejection | undefined)[];
+  /** True if one of the rejections is an error. @internal */
+  readonly isError?: boolean;
 }

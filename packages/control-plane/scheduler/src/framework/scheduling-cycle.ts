@@ -6,7 +6,9 @@
 import type { Pod } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { type Randomness, createBoundedMap } from '@flotilla/base';
-import type { NodeTable } from '../nodes/node-table.ts';
+import type { DevicePlan } from '../nodes/device-table.ts';
+import type { NodeTable, Place } from '../nodes/node-table.ts';
+import { computePodRequests } from '../nodes/pod-requests.ts';
 import { FeasibleNodes, drawBelow } from './feasible-nodes.ts';
 import { diagnoseRejections, diagnosisOfAll } from './diagnosis.ts';
 import { type PreparedFilters, type ReadyFilter, runFilters, prepareFilters } from './filters.ts';
@@ -82,22 +84,46 @@ export class SchedulingCycles {
     return result;
   }
 
-  #runCycle(cycle: CycleState): CycleResult {
+  /**
+   * Chooses a node without explaining a failure, and returns its row.
+   * @param wish the node to choose if the pod fits there
+   */
+  find(pod: Pod, wish: string | undefined): number | undefined {
+    return this.#choose(this.#beginCycle(pod, undefined), wish, new Map());
+  }
+
+  /**
+   * Returns the pod's place on a node where it fits, with the devices that it takes there. Those are none of the devices
+   * that nominated pods wait for.
+   * @param preferred the ids of the devices to take if they suffice
+   */
+  placeOn(pod: Pod, row: number, preferred?: ReadonlySet<string>): Place {
     const { nodes, nominations } = this.#input;
-    const { pod, results, prepared, stopwatch } = cycle;
-    /**
-     * The rejections of nodes that are infeasible only because other pods are nominated to them, keyed by node table
-     * row.
-     */
-    const nominated = new Map<number, PluginRejection>();
+    const nominated = nominations.placesBefore(pod, nodes, row).filter((place) => place.devices);
+    const plan = (): DevicePlan | undefined => nodes.devices.plan(pod, nodes.node(row), preferred);
+    const devices = nominated.length === 0 ? plan() : beside(nominated, nodes, plan);
+    return { key: keyOf(pod), pod, row, requests: computePodRequests(pod), devices };
+  }
+
+  /** @param nominated receives the rejections of the nodes that are infeasible only because of nominated pods */
+  #choose(cycle: CycleState, wish: string | undefined, nominated: Map<number, PluginRejection>): number | undefined {
+    const { nodes, nominations } = this.#input;
+    const { pod } = cycle;
     const isFree = (row: number): boolean => {
       const places = nominations.placesBefore(pod, nodes, row);
       const rejection = places.length === 0 ? undefined : this.checkFor(pod)(row);
       if (rejection) nominated.set(row, rejection);
       return !rejection;
     };
-    const own = nodes.rowOf(nominations.nodeOf(keyOf(pod)) ?? '');
-    const row = own !== undefined && fits(cycle, nodes, own) && isFree(own) ? own : this.#best(cycle, isFree);
+    const own = nodes.rowOf(wish ?? '');
+    return own !== undefined && fits(cycle, nodes, own) && isFree(own) ? own : this.#best(cycle, isFree);
+  }
+
+  #runCycle(cycle: CycleState): CycleResult {
+    const { nodes, nominations } = this.#input;
+    const { pod, results, prepared, stopwatch } = cycle;
+    const nominated = new Map<number, PluginRejection>();
+    const row = this.#choose(cycle, nominations.nodeOf(keyOf(pod)), nominated);
     if (row !== undefined) return { outcome: 'fits', node: nodes.nameOf(row) };
     if (prepared.outcome === 'ask') stopwatch?.turnTo('Filter');
     const diagnosis =
@@ -126,15 +152,8 @@ export class SchedulingCycles {
     return (row) => {
       const places = nominations.placesBefore(pod, nodes, row);
       if (places.length === 0) return check(row);
-      const beside = nodes.tryOut((trial) => {
-        places.forEach(trial.add);
-        const rejection = check(row);
-        places.forEach(trial.remove);
-        return rejection;
-      });
-      // The pod was just checked as if the pods nominated to this node were running there. They may never be bound to
-      // the node, so the pod must also fit without them.
-      return beside ?? check(row);
+      // The pods nominated to this node may never be bound to it, so the pod must also fit without them.
+      return beside(places, nodes, () => check(row)) ?? check(row);
     };
   }
 
@@ -144,7 +163,8 @@ export class SchedulingCycles {
     const prepared = prepareFilters(pod, this.#input.nodes, results ? this.#otherFilters : this.#plugins);
     if (prepared.outcome === 'ask') stopwatch?.turnTo('Filter');
     results?.refresh();
-    return { pod, results, prepared, stopwatch };
+    const error = results?.error;
+    return { pod, results, prepared: error ? { outcome: 'rejected', rejection: error } : prepared, stopwatch };
   }
 
   #cachedResultsFor(pod: Pod): NodeResultCache | undefined {
@@ -236,6 +256,16 @@ export class SchedulingCycles {
 }
 
 const pluginsOf = (weighted: readonly WeightedPlugin[]): readonly AnyPlugin[] => weighted.map(({ plugin }) => plugin);
+
+/** Calls `run` as if the nominated pods were on their nodes. */
+function beside<T>(nominated: readonly Place[], nodes: NodeTable, run: () => T): T {
+  return nodes.tryOut((trial) => {
+    nominated.forEach(trial.add);
+    const result = run();
+    nominated.forEach(trial.remove);
+    return result;
+  });
+}
 
 function askPrepared(prepared: PreparedFilters, pod: Pod, nodes: NodeTable, row: number): PluginRejection | undefined {
   return prepared.outcome === 'rejected' ? prepared.rejection : runFilters(prepared.filters, pod, nodes, row);

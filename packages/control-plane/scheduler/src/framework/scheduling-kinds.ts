@@ -4,6 +4,11 @@ import {
   csiDrivers,
   csiNodes,
   csiStorageCapacities,
+  deviceClasses,
+  deviceTaintRules,
+  podGroups,
+  resourceClaims,
+  resourceSlices,
   namespaces,
   nodes,
   persistentVolumeClaims,
@@ -27,6 +32,15 @@ export const storageKinds: readonly Kind[] = [
   csiStorageCapacities,
 ];
 
+/** The kinds that an older or a differently configured API server may not serve, or may not let the scheduler read. */
+export const optionalKinds: readonly Kind[] = [
+  deviceClasses,
+  deviceTaintRules,
+  resourceSlices,
+  resourceClaims,
+  podGroups,
+];
+
 export const schedulingKinds: readonly Kind[] = [
   nodes,
   pods,
@@ -37,4 +51,5 @@ export const schedulingKinds: readonly Kind[] = [
   namespaces,
   podDisruptionBudgets,
   ...storageKinds,
+  ...optionalKinds,
 ];

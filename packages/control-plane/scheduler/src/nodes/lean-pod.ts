@@ -90,7 +90,8 @@ function beingResized(
 
 export function leanPod({ apiVersion, kind, metadata, spec, status }: Pod): Pod {
   const { name, namespace, uid, resourceVersion, labels, annotations, deletionTimestamp, ownerReferences } = metadata;
-  const { phase, startTime, nominatedNodeName, conditions } = status ?? {};
+  const { phase, startTime, nominatedNodeName, conditions, resourceClaimStatuses, extendedResourceClaimStatus } =
+    status ?? {};
   const isWaiting = (spec.nodeName ?? '') === '';
   // Keep only the conditions that scheduling reads. `PodScheduled` is read only until the pod is bound.
   const read =
@@ -121,6 +122,8 @@ export function leanPod({ apiVersion, kind, metadata, spec, status }: Pod): Pod 
       ...(phase !== undefined && { phase }),
       ...(startTime !== undefined && { startTime }),
       ...(nominatedNodeName !== undefined && { nominatedNodeName }),
+      ...(resourceClaimStatuses && { resourceClaimStatuses }),
+      ...(extendedResourceClaimStatus && { extendedResourceClaimStatus }),
       ...(read.length > 0 && { conditions: read }),
       ...(containerStatuses.length > 0 && { containerStatuses }),
       ...(initContainerStatuses.length > 0 && { initContainerStatuses }),

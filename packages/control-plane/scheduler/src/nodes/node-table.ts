@@ -14,7 +14,11 @@
  */
 import { type Node, type Pod, type Taint, deepEqual } from '@flotilla/api';
 import { assert, createBoundedMap } from '@flotilla/base';
+import { type DevicePlan, DeviceTable } from './device-table.ts';
+import type { Affected } from '../devices/inventory.ts';
+import { type Pool, reaches } from '../devices/pool.ts';
 import { AffinityTerms } from './affinity-terms.ts';
+import { GroupTable } from './group-table.ts';
 import { ImageIndex } from './image-index.ts';
 import { PodCounts, type PodSelection, UsedClaims } from './pod-counts.ts';
 import { type PodRequests, toColumnAmount, computePodRequests } from './pod-requests.ts';
@@ -29,6 +33,8 @@ export interface Place {
   readonly pod: Pod;
   readonly row: number;
   readonly requests: PodRequests;
+  /** The devices that the pod holds until it is bound. @internal */
+  readonly devices?: DevicePlan | undefined;
 }
 
 /**
@@ -51,6 +57,11 @@ interface Row {
 interface NodeMask {
   readonly nodesVersion: number;
   readonly bits: Uint8Array;
+}
+
+interface LabelRows {
+  readonly nodesVersion: number;
+  readonly rows: ReadonlyMap<string, readonly number[]>;
 }
 
 const noTaints: readonly Taint[] = [];
@@ -88,6 +99,11 @@ export class NodeTable {
   readonly images = new ImageIndex();
   /** @internal */
   readonly claims = new UsedClaims();
+  /** @internal */
+  readonly devices = new DeviceTable((affected) => this.#devicesChanged(affected));
+  /** @internal */
+  readonly groups = new GroupTable();
+  readonly #poolRows = new WeakMap<Pool, { readonly nodesVersion: number; readonly rows: readonly number[] }>();
   readonly #rowOf = new Map<string, number>();
   readonly #rows: (Row | undefined)[] = [];
   readonly #freeRows: number[] = [];
@@ -96,6 +112,7 @@ export class NodeTable {
   readonly #counts = new PodCounts();
   readonly #domains = new Map<string, TopologyDomains>();
   readonly #masks = createBoundedMap<string, NodeMask>(keptMasks);
+  readonly #rowsByLabel = createBoundedMap<string, LabelRows>(keptMasks);
   #nodeCount = 0;
   #nodesVersion = 0;
   /** The number of `tryOut` calls in progress. It is a counter because the calls can be nested. */
@@ -178,6 +195,11 @@ export class NodeTable {
     return place && this.#rows[place.row]?.name;
   }
 
+  /** @internal */
+  place(key: string): Place | undefined {
+    return this.#places.get(key);
+  }
+
   /**
    * Returns the number of pods that match `selection` on each row. The result is valid until the table changes.
    * @internal
@@ -197,6 +219,20 @@ export class NodeTable {
     for (const row of this.rows()) made.set(row, this.node(row).metadata.labels);
     this.#domains.set(label, made);
     return made;
+  }
+
+  /** Returns the rows of the nodes that have each value of a label. The result is cached until a Node changes. @internal */
+  rowsByLabel(label: string): ReadonlyMap<string, readonly number[]> {
+    const known = this.#rowsByLabel.get(label);
+    if (known?.nodesVersion === this.#nodesVersion) return known.rows;
+    const rows = new Map<string, number[]>();
+    for (const row of this.rows()) {
+      const { labels = {} } = this.node(row).metadata;
+      const value = Object.hasOwn(labels, label) ? labels[label] : undefined;
+      if (value !== undefined && !rows.get(value)?.push(row)) rows.set(value, [row]);
+    }
+    this.#rowsByLabel.set(label, { nodesVersion: this.#nodesVersion, rows });
+    return rows;
   }
 
   /**
@@ -256,6 +292,16 @@ export class NodeTable {
     return true;
   }
 
+  /** Accounts a pod that is not in the table to an existing row. @internal */
+  add(place: Place): void {
+    this.#count(place, 1);
+  }
+
+  /** Undoes `add`. Unlike `removePod`, it keeps the row of a deleted node, so the place can be added again. @internal */
+  remove(place: Place): void {
+    this.#count(place, -1);
+  }
+
   /**
    * Calls `run`, which may temporarily add or remove pods to test how the filters would decide. These modifications are
    * not recorded in `changes`. `run` must restore the table before it returns.
@@ -286,7 +332,28 @@ export class NodeTable {
     this.#counts.count(place, sign);
     this.terms.count(place, sign);
     this.claims.count(place.pod, sign);
+    this.devices.count(place.pod, place.devices, sign);
+    this.groups.count(place, sign);
     if (this.#trials === 0) this.changes.add(place.row);
+  }
+
+  #devicesChanged(affected: Affected | Pool): void {
+    if (this.#trials > 0) return;
+    if (!affected) return this.changes.addAll();
+    const rows = 'networked' in affected ? this.#rowsNear(affected) : Array.from(affected, (name) => this.rowOf(name));
+    for (const row of rows) if (row !== undefined) this.changes.add(row);
+  }
+
+  /** Returns the rows of the nodes that can use some device of a pool. */
+  #rowsNear(pool: Pool): readonly number[] {
+    const known = this.#poolRows.get(pool);
+    if (known?.nodesVersion === this.#nodesVersion) return known.rows;
+    const selections = [...new Set(pool.networked.map(({ reach }) => reach))];
+    const rows = [...this.rows()].filter(
+      (row) => pool.local.has(this.nameOf(row)) || selections.some((reach) => reaches(reach, this.node(row))),
+    );
+    this.#poolRows.set(pool, { nodesVersion: this.#nodesVersion, rows });
+    return rows;
   }
 
   #nodeChanged(row: number, node: Node | undefined): void {

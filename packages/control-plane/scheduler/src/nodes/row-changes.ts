@@ -17,14 +17,23 @@ export class RowChanges {
     this.#ring[this.#position++ % remembered] = row;
   }
 
+  /** Records that every row has changed. */
+  addAll(): void {
+    this.#position += remembered + 1;
+  }
+
   /**
-   * Calls `visit` with the row of each change since `position`. A row that changed twice is visited twice.
+   * Calls `visit` with the row of each change since `position`. A row that changed twice may be visited twice.
    * @returns false, without calling `visit`, if the ring buffer has overflowed since `position`. The caller must then
    *   assume that every row changed.
    */
   since(position: number, visit: (row: number) => void): boolean {
     if (this.#position - position > remembered) return false;
-    for (let at = position; at < this.#position; at++) visit(this.#ring[at % remembered] ?? -1);
+    for (let at = position, last = -1; at < this.#position; at++) {
+      const row = this.#ring[at % remembered] ?? -1;
+      if (row !== last) visit(row);
+      last = row;
+    }
     return true;
   }
 }

@@ -8,8 +8,8 @@
  * - unschedulable: rejected pods. A pod stays here for five minutes, or until a cluster event occurs that could change
  *   the decision of a plugin that rejected it.
  *
- * A pod that a preEnqueue plugin gates is in none of the sub-queues and is not affected by cluster events. Only an
- * update to the pod itself can enqueue it.
+ * A pod that a preEnqueue plugin gates is in none of the sub-queues and is not affected by cluster events. Only `put`
+ * can enqueue it, after a change of the pod or of one of its ResourceClaims.
  *
  * Invariant: a pod's key is in at most one sub-queue. No cluster event can be missed between a pod's rejection and its
  * return to the queue, because a scheduling cycle is synchronous. A pod whose binding failed always goes to backoff.
@@ -25,6 +25,7 @@ import {
 } from '../framework/cluster-event.ts';
 import type { AnyPlugin, QueuedPod } from '../framework/plugin.ts';
 import type { Profile } from '../framework/profile.ts';
+import { groupKeyOf } from '../nodes/group-table.ts';
 import type { NodeTable } from '../nodes/node-table.ts';
 import { type Heap, createHeap } from './heap.ts';
 import { UnschedulablePods, type Waiting } from './unschedulable-pods.ts';
@@ -53,6 +54,7 @@ export type MoveCause =
   | ClusterEventType
   | 'podAdded'
   | 'podChanged'
+  | 'podGroupChanged'
   | 'attemptFailed'
   | 'backoffOver'
   | 'waitedLongest';
@@ -78,6 +80,14 @@ export interface SchedulingQueue {
   rejected(queued: QueuedPod, rejectedBy: ReadonlySet<string>): void;
   /** Requeues a pod whose binding failed. */
   retry(queued: QueuedPod): void;
+  /** Requeues a pod that was not attempted. It becomes active at `dueMs`, on the monotonic clock. */
+  postpone(queued: QueuedPod, dueMs: number): void;
+  /** Returns the number of queued pods of a PodGroup, without the gated ones. */
+  groupSize(group: string): number;
+  /** Removes and returns the queued pods of a PodGroup, without the gated ones. */
+  popGroup(group: string): readonly QueuedPod[];
+  /** Makes the unschedulable pods of a PodGroup active. */
+  reconsiderGroup(group: string): void;
   /**
    * Retries an unschedulable pod after its backoff, without waiting for a cluster event. Does nothing if the pod is not
    * in the unschedulable sub-queue.
@@ -116,19 +126,35 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
       ? [firstNode]
       : pluginsOf(pod).flatMap(({ name, events }) => (rejectedBy.has(name) ? [events ?? everyEvent] : [])),
   );
+  /** The keys of each PodGroup's pods in the sub-queues. */
+  const groups = new Map<string, Set<string>>();
   let ready: () => void = () => undefined;
   let timer: Timer | undefined;
 
+  const enter = ({ pod, key }: Waiting): void => {
+    const group = groupKeyOf(pod);
+    if (group !== undefined) groups.set(group, (groups.get(group) ?? new Set<string>()).add(key));
+  };
+  const leave = (waiting: Waiting | undefined): Waiting | undefined => {
+    const group = waiting && groupKeyOf(waiting.pod);
+    const keys = group === undefined ? undefined : groups.get(group);
+    if (waiting && keys?.delete(waiting.key) && keys.size === 0) groups.delete(group ?? '');
+    return waiting;
+  };
   const activate = (waiting: Waiting, cause: MoveCause): void => {
+    enter(waiting);
     active.put(waiting);
     onIncoming?.('active', cause);
     ready();
   };
   const backOff = (waiting: Waiting, heap: Heap<Waiting>, cause: MoveCause): void => {
     const delayMs = Math.min(backoffMaxMs, backoffInitialMs * 2 ** (waiting.attempts - 1));
-    const dueMs = waiting.triedMs + delayMs;
-    if (dueMs <= clock.monotonicMs()) return activate(waiting, cause);
-    heap.put({ ...waiting, dueMs });
+    delay({ ...waiting, dueMs: waiting.triedMs + delayMs }, heap, cause);
+  };
+  const delay = (waiting: Waiting, heap: Heap<Waiting>, cause: MoveCause): void => {
+    if (waiting.dueMs <= clock.monotonicMs()) return activate(waiting, cause);
+    enter(waiting);
+    heap.put(waiting);
     onIncoming?.('backoff', cause);
     arm();
     if (heap === backoff) ready();
@@ -136,7 +162,7 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
   const take = (key: string): Waiting | undefined => {
     gated.delete(key);
     leftovers.remove(key);
-    return active.remove(key) ?? backoff.remove(key) ?? failed.remove(key) ?? unschedulable.take(key);
+    return leave(active.remove(key) ?? backoff.remove(key) ?? failed.remove(key) ?? unschedulable.take(key));
   };
   /** Resets the queue's single timer to fire when the next backoff or unschedulable timeout expires. */
   const arm = (): void => {
@@ -202,12 +228,20 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
     },
     remove: (key) => void take(key),
     pop() {
-      const next = active.pop() ?? backoff.pop();
-      return next && { pod: next.pod, queuedMs: next.queuedMs, attempts: next.attempts + 1 };
+      const next = leave(active.pop() ?? backoff.pop());
+      return next && nextAttempt(next);
     },
+    groupSize: (group) => groups.get(group)?.size ?? 0,
+    popGroup: (group) => [...(groups.get(group) ?? [])].flatMap((key) => take(key) ?? []).map(nextAttempt),
+    reconsiderGroup(group) {
+      const keys = [...(groups.get(group) ?? [])].filter((key) => unschedulable.get(key));
+      for (const waiting of keys.flatMap((key) => take(key) ?? [])) activate(waiting, 'podGroupChanged');
+    },
+    postpone: (queued, dueMs) => delay({ ...waitingOf(queued), dueMs }, failed, 'attemptFailed'),
     rejected(queued, rejectedBy) {
       const dueMs = clock.monotonicMs() + unschedulableMaxMs;
       const waiting = { ...waitingOf(queued), dueMs, rejectedBy };
+      enter(waiting);
       unschedulable.put(waiting);
       leftovers.put(waiting);
       onIncoming?.('unschedulable', 'attemptFailed');
@@ -233,10 +267,13 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
   };
 }
 
+const nextAttempt = ({ pod, queuedMs, attempts }: Waiting): QueuedPod => ({ pod, queuedMs, attempts: attempts + 1 });
+
 function schedulesAlike(a: Pod, b: Pod): boolean {
   return (
     a.metadata.uid === b.metadata.uid &&
     deepEqual(a.spec, b.spec) &&
+    deepEqual(a.status?.resourceClaimStatuses, b.status?.resourceClaimStatuses) &&
     deepEqual(a.metadata.labels, b.metadata.labels) &&
     deepEqual(a.metadata.annotations, b.metadata.annotations)
   );

@@ -8,10 +8,11 @@
  * pod is scheduled first so that other pods cannot take its capacity. A node that no pod can use is excluded.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type Node, type Pod, namedNodes } from '@flotilla/api';
-import { keyOf } from '@flotilla/api-client';
+import { type Node, type Pod, namedNodes, resourceSlices, type resourceV1 } from '@flotilla/api';
+import { type Indexer, keyOf } from '@flotilla/api-client';
 import type { Randomness } from '@flotilla/base';
-import { NodeTable } from '../nodes/node-table.ts';
+import { buildEmptyTable, buildSnapshot } from '../explain/snapshot.ts';
+import type { NodeTable } from '../nodes/node-table.ts';
 import { toColumnAmount, computePodRequests } from '../nodes/pod-requests.ts';
 import { hostnameLabel } from '../plugins/pod-topology-spread/constraint.ts';
 import {
@@ -107,17 +108,17 @@ export async function compact(input: CompactionInput): Promise<Compaction> {
 /** Creates a packer that uses the real scheduling cycle, without preemption. */
 export function createSchedulerPacker(setup: SchedulerSetup): Packer {
   return (machines, pods, tolerated) => {
-    const scheduler = new SimulatedScheduler(tableWith(machines), setup);
+    const scheduler = new SimulatedScheduler(tableWith(machines, setup), setup);
     const pending: Pod[] = [];
     let queue = pods;
     // Retry rejected pods until a pass makes no progress, because a pod with pod affinity may fit only after the pod
     // that it depends on is placed.
     for (let before = Infinity; queue.length < before;) {
       const again: Pod[] = [];
-      for (const pod of queue) {
-        const result = scheduler.place(pod);
-        if (result.outcome === 'fits') continue;
-        ([...result.diagnosis.rejectedBy].some(dependsOnNeighbors) ? again : pending).push(pod);
+      for (const batch of scheduler.batches(queue)) {
+        const { places, rejectedBy } = scheduler.step(batch, { preempts: false });
+        const mayFitLater = places.length > 0 || [...rejectedBy].some(dependsOnNeighbors);
+        for (const pod of batch) if (!scheduler.nodes.place(keyOf(pod))) (mayFitLater ? again : pending).push(pod);
         if (pending.length > tolerated) return Promise.resolve({ pending: pending.map(keyOf), usage: [] });
       }
       [before, queue] = [queue.length, again];
@@ -137,7 +138,7 @@ function survey(input: CompactionInput) {
     daemons.get(node)?.push(pod);
   }
   const machines = input.nodes.map((node) => ({ node, daemons: daemons.get(node.metadata.name) ?? [] }));
-  const scheduler = new SimulatedScheduler(tableWith(machines), input);
+  const scheduler = new SimulatedScheduler(tableWith(machines, input), input);
   const required = new Set<Machine>();
   const pinned = new Set<Pod>();
   const unused = new Set(machines);
@@ -208,9 +209,11 @@ function nodesForSum(cell: readonly Machine[], pods: readonly Pod[]): number {
     for (const [resource, amount] of computePodRequests(pod).requests) add(resource, amount);
   };
   pods.forEach(request);
+  // A resource that no node offers comes from devices, or the profile ignores it.
+  for (const resource of lacking.keys())
+    if (!cell.some(({ node }) => node.status?.allocatable?.[resource])) lacking.delete(resource);
   let count = 0;
-  // Limit the loop to one copy of the cluster per pod, since each copy fits at least one pod. Without the limit it
-  // would never end if the profile ignores a requested resource that no node offers.
+  // Limit the loop to one copy of the cluster per pod, since each copy fits at least one pod.
   for (; count < cell.length * pods.length && [...lacking.values()].some((amount) => amount > 0); count++) {
     const { node, daemons } = machineAt(cell, count % cell.length);
     daemons.forEach(request);
@@ -234,10 +237,20 @@ function machineAt(cell: readonly Machine[], index: number): Machine {
   return { ...machine, node: { ...machine.node, metadata: { ...metadata, name, labels } } };
 }
 
-function tableWith(machines: readonly Machine[]): NodeTable {
-  const table = new NodeTable();
+function tableWith(machines: readonly Machine[], { snapshot = buildSnapshot([]) }: SchedulerSetup): NodeTable {
+  const table = buildEmptyTable(snapshot);
+  const slices = snapshot.caches.get(resourceSlices.plural) as Indexer<resourceV1.ResourceSlice>;
+  slices.addIndexers({ node: ({ spec }) => [spec.nodeName ?? ''] });
+  for (const slice of slices.byIndex('node', '')) table.devices.inventory.putSlice(slice);
   for (const { node, daemons } of machines) {
     table.putNode(node);
+    // A copy of a node has copies of its devices.
+    const { name: nodeName } = node.metadata;
+    const [original = '', copy] = nodeName.split('+');
+    for (const { spec, ...slice } of slices.byIndex('node', original)) {
+      const pool = copy === undefined ? spec.pool : { ...spec.pool, name: `${spec.pool.name}+${copy}` };
+      table.devices.inventory.putSlice({ ...slice, spec: { ...spec, nodeName, pool } });
+    }
     for (const pod of daemons) table.putPod(`${keyOf(pod)}@${node.metadata.name}`, pod, node.metadata.name);
   }
   return table;

@@ -51,19 +51,19 @@ function dead(node: Node): Node {
 
 function lose(lost: readonly Node[], scheduler: SimulatedScheduler): Pick<Failure, 'moved' | 'stranded'> {
   const { nodes } = scheduler;
-  const displaced = lost.flatMap(({ metadata: { name: node } }) =>
-    [...nodes.podsOn(nodes.rowOf(node) ?? -1)].map(({ pod }) => ({ pod, node })),
-  );
+  const displaced = lost.flatMap(({ metadata }) => [...nodes.podsOn(nodes.rowOf(metadata.name) ?? -1)]);
   for (const node of lost) nodes.putNode(dead(node));
-  for (const { pod } of displaced) nodes.removePod(keyOf(pod));
+  for (const place of displaced) nodes.remove(place);
   const work = displaced.map(({ pod }) => pod).filter((pod) => !belongsToNode(pod));
   const { outcomes, evictions } = scheduler.settle(work.filter((pod) => controllerOf(pod)).map(buildReplacementPod));
 
   for (const key of outcomes.keys()) nodes.removePod(key);
   for (const node of lost) nodes.putNode(node);
   // Restore the victims in reverse order, so that a pod that was evicted twice ends up on its original node.
-  for (const { victim, node } of evictions.toReversed()) nodes.putPod(keyOf(victim), victim, node);
-  for (const { pod, node } of displaced) nodes.putPod(keyOf(pod), pod, node);
+  for (const place of [...evictions.map(({ victim }) => victim).toReversed(), ...displaced]) {
+    nodes.removePod(place.key);
+    nodes.add(place);
+  }
 
   const affected = [...new Set([...work.map(keyOf), ...outcomes.keys()])];
   const stranded = affected.flatMap((pod) => {

@@ -10,6 +10,8 @@ import {
   isTerminating,
   nodes as nodeKind,
   pods as podKind,
+  resourceClaims,
+  type resourceV1,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { type ClusterSnapshot, collectNominations, buildNodeTable } from '../explain/snapshot.ts';
@@ -29,6 +31,8 @@ import { type NodeUsage, computeNodeUsage } from './usage.ts';
 export interface ComingPod {
   readonly pod: Pod;
   readonly claims: readonly PersistentVolumeClaim[];
+  /** The ResourceClaims that are generated for the pod from its templates. */
+  readonly resourceClaims?: readonly resourceV1.ResourceClaim[] | undefined;
   /** The node of the existing pod that this pod replaces. The new pod is placed on that node if it fits there. */
   readonly formerNode?: string | undefined;
 }
@@ -87,6 +91,8 @@ export async function simulate(input: SimulationInput): Promise<Simulation> {
   const { snapshot, change, analyses, most, signal } = input;
   const volumes = new SimulatedVolumes(snapshot);
   for (const claim of [...change.claims, ...change.pods.flatMap(({ claims }) => claims)]) volumes.addClaim(claim);
+  for (const claim of change.pods.flatMap((one) => one.resourceClaims ?? []))
+    snapshot.caches.get(resourceClaims.plural)?.put(claim);
   // Run compaction (the search for the smallest number of nodes that fits the workload) before any pod is placed,
   // because placing a pod ties its new volumes to a node.
   const compaction = analyses.includes('compaction')
@@ -110,11 +116,12 @@ export async function simulate(input: SimulationInput): Promise<Simulation> {
   if (!change.further) return { ...answers, more: undefined };
   let more = 0;
   for (; more < most; more++) {
-    const { pod, claims } = change.further(more);
+    const { pod, claims, resourceClaims: generated = [] } = change.further(more);
     for (const claim of claims) volumes.addClaim(claim);
-    const result = scheduler.place(pod);
-    if (result.outcome !== 'fits') break;
-    placed(pod, result.node);
+    for (const claim of generated) nodes.devices.ledger.put(claim);
+    const [place] = scheduler.step([pod], { preempts: false }).places;
+    if (!place) break;
+    placed(pod, nodes.nameOf(place.row));
   }
   return { ...answers, more };
 }
@@ -139,8 +146,9 @@ function placeAll(
   const stayed = new Map<string, Outcome>();
   for (const { pod, formerNode: node = '' } of coming) {
     const row = nodes.rowOf(node);
-    if (row === undefined || scheduler.checkFor(pod)(row)) continue;
-    nodes.putPod(keyOf(pod), pod, node);
+    // The pods of a group must not be placed one by one.
+    if (row === undefined || pod.spec.schedulingGroup || scheduler.checkFor(pod)(row)) continue;
+    scheduler.put(pod, row);
     placed(pod, node);
     stayed.set(keyOf(pod), { outcome: 'fits', node });
   }
@@ -150,10 +158,10 @@ function placeAll(
   return {
     pods: coming.map(({ pod }) => ({ pod: keyOf(pod), ...outcomeOf(pod) })),
     evictions: evictions.map(({ victim, node, preemptor }) => ({
-      pod: keyOf(victim),
+      pod: victim.key,
       node,
       by: keyOf(preemptor),
-      afterwards: outcomeOf(victim),
+      afterwards: outcomeOf(victim.pod),
     })),
   };
 }

@@ -1,14 +1,22 @@
 /**
  * The DefaultPreemption plugin evicts lower-priority pods to free capacity for a pod that fits on no node. Among the
- * nodes where preemption would help, it picks the one where the evictions are least disruptive.
+ * nodes where preemption would help, it picks the one where the evictions are least disruptive. For a PodGroup, it
+ * evicts pods only if the whole group then fits.
  */
-import { type Pod, podDisruptionBudgets, pods, timestamp, userPriorityMax } from '@flotilla/api';
-import { isConflict, isNotFound, keyOf } from '@flotilla/api-client';
+import { type Pod, isTerminating, podDisruptionBudgets, userPriorityMax } from '@flotilla/api';
 import { countedReasons } from '../../framework/diagnosis.ts';
 import { priorityOf } from '../../framework/nominations.ts';
-import type { Placement, Plugin, PluginContext, PostFilterResult, UnschedulablePod } from '../../framework/plugin.ts';
+import type {
+  GroupPostFilterResult,
+  Plugin,
+  PluginContext,
+  UnschedulableGroup,
+  UnschedulablePod,
+} from '../../framework/plugin.ts';
 import type { PluginRejection } from '../../framework/rejection.ts';
-import { isPreempted, preemptedCondition } from '../../nodes/preempted.ts';
+import { minCountOf } from '../../nodes/group-table.ts';
+import { createEvictions } from './evictions.ts';
+import { findGroupVictims } from './group-victims.ts';
 import { type Candidate, bestCandidate, candidateOn } from './candidate.ts';
 
 export interface DefaultPreemptionArgs {
@@ -30,8 +38,10 @@ const notHelpful: PluginRejection = {
   rejection: { reasons: ['Preemption is not helpful for scheduling'], resolvable: false },
 };
 
-const helpless = (message: string, keepNomination = false): PostFilterResult => ({
-  outcome: 'helpless',
+const waitingForVictims = 'waiting for pods of lower priority to end.';
+
+const helpless = (message: string, keepNomination = false) => ({
+  outcome: 'helpless' as const,
   message: `preemption: ${message}`,
   keepNomination,
 });
@@ -60,27 +70,39 @@ export function defaultPreemption(
   const wantedCandidates = (nodes: number): number =>
     Math.max(Math.trunc((nodes * minCandidateNodesPercentage) / 100), minCandidateNodesAbsolute);
 
-  /**
-   * The victims, by UID, that the cache does not show as terminating or gone yet. The cache can lag behind the answer to
-   * a deletion, and a preemptor that is retried meanwhile would give up its node and evict other pods.
-   */
-  const evicting = new Map<string | undefined, Pod>();
-  const isEnding = (victim: Pod): boolean => isPreempted(victim) || evicting.has(victim.metadata.uid);
-  const forgetSeenEvictions = (): void => {
-    for (const [uid, victim] of evicting) {
-      const cached = context.cache(pods).get(keyOf(victim));
-      if (!cached || cached.metadata.uid !== uid || isPreempted(cached)) evicting.delete(uid);
-    }
-  };
-  const end = async (victim: Pod, preemptor: Placement, signal: AbortSignal): Promise<void> => {
-    evicting.set(victim.metadata.uid, victim);
-    try {
-      await evict(victim, preemptor, context, signal);
-    } catch (error) {
-      evicting.delete(victim.metadata.uid);
-      throw error;
-    }
-    forgetSeenEvictions();
+  const { isEnding, end } = createEvictions(context);
+  const victimsBelow = (priority: number): number =>
+    priority > userPriorityMax ? priority : Math.min(priority, productionPriority);
+
+  const preemptForGroup = (unschedulable: UnschedulableGroup): GroupPostFilterResult => {
+    const { demand, nodes, promisedNodes } = unschedulable;
+    const { priority = 0 } = demand.group.spec;
+    const evicts = demand.pods.every(({ spec }) => spec.preemptionPolicy !== 'Never');
+    if (!evicts && minCountOf(demand.group) === 1) return helpless('not eligible due to preemptionPolicy=Never.');
+    const near = [...promisedNodes].flatMap((node) => nodes.rowOf(node) ?? []).flatMap((row) => [...nodes.podsOn(row)]);
+    if (near.some(({ pod }) => isEnding(pod) && priorityOf(pod) < priority)) return helpless(waitingForVictims, true);
+    const budgets = context.cache(podDisruptionBudgets).list();
+    const isLeaving = (pod: Pod): boolean => isEnding(pod) || isTerminating(pod);
+    const found = findGroupVictims(unschedulable, {
+      budgets,
+      below: evicts ? victimsBelow(priority) : priority,
+      isLeaving,
+    });
+    if (!found) return helpless('the group would not fit without the pods of lower priority.');
+    // A gang that must not evict is nominated all the same. Otherwise small pods would take each bit of capacity that
+    // becomes free, and the gang would never fit.
+    const victims = evicts ? found.victims : [];
+    const preemptor = demand.pods[0] as Pod;
+    const placements = victims.map(({ pod, row }) => [pod, { pod: preemptor, node: nodes.nameOf(row) }] as const);
+    return {
+      outcome: 'nominate',
+      places: found.places,
+      victims,
+      message: `preemption: ${waitingForVictims}`,
+      async freeCapacity(signal) {
+        await Promise.all(placements.map(([victim, placement]) => end(victim, placement, signal)));
+      },
+    };
   };
 
   /**
@@ -89,8 +111,7 @@ export function defaultPreemption(
    */
   const search = (unschedulable: UnschedulablePod, rows: readonly number[]) => {
     const budgets = context.cache(podDisruptionBudgets).list();
-    const priority = priorityOf(unschedulable.pod);
-    const below = priority > userPriorityMax ? priority : Math.min(priority, productionPriority);
+    const below = victimsBelow(priorityOf(unschedulable.pod));
     const candidates: Candidate[] = [];
     const rejections: PluginRejection[] = [];
     let hasHarmless = false;
@@ -110,6 +131,7 @@ export function defaultPreemption(
 
   return {
     name: 'DefaultPreemption',
+    podGroupPostFilter: preemptForGroup,
     postFilter(unschedulable) {
       const { pod, nodes, diagnosis } = unschedulable;
       if (pod.spec.preemptionPolicy === 'Never') return helpless('not eligible due to preemptionPolicy=Never.');
@@ -134,37 +156,4 @@ export function defaultPreemption(
       };
     },
   };
-}
-
-/** Deletes a victim, and records the reason in a pod condition and an Event. */
-async function evict(
-  victim: Pod,
-  { pod: preemptor, node }: Placement,
-  { client, recorder, clock }: PluginContext,
-  signal: AbortSignal,
-): Promise<void> {
-  const { namespace, name, uid } = victim.metadata;
-  const resource = client.resource(pods);
-  const condition = {
-    ...preemptedCondition,
-    message: `${preemptor.spec.schedulerName}: preempting to accommodate a higher priority pod`,
-    lastTransitionTime: timestamp(clock.wallMs()),
-  };
-  const patch = {
-    type: 'application/strategic-merge-patch+json',
-    body: { metadata: { uid }, status: { conditions: [condition] } },
-  } as const;
-  try {
-    await resource.patch({ namespace, name }, patch, { subresource: 'status', signal });
-    await resource.delete({ namespace, name }, { preconditions: { uid } }, { signal });
-  } catch (error) {
-    // There is nothing to evict if the victim was already deleted, or was replaced by another pod with the same name.
-    if (isNotFound(error) || isConflict(error)) return;
-    throw error;
-  }
-  recorder.record(victim, {
-    type: 'Normal',
-    reason: 'Preempted',
-    message: `Preempted by pod ${preemptor.metadata.uid} on node ${node}`,
-  });
 }

@@ -38,7 +38,8 @@ function lackOf(requests: Requests, nodes: NodeTable, row: number): Rejection | 
     const column = nodes.resource(resource);
     const allocatable = column?.allocatable[row] ?? 0;
     const missing = amount - (allocatable - (column?.requested[row] ?? 0));
-    if (missing <= 0) continue;
+    // DynamicResources checks a resource that a DeviceClass backs, unless the node offers it through a device plugin.
+    if (missing <= 0 || (allocatable === 0 && nodes.devices.inventory.classBacking(resource))) continue;
     (shortfalls ??= []).push({ resource, missing });
     resolvable &&= amount <= allocatable;
   }
@@ -101,6 +102,8 @@ export function nodeResourcesFit(args: NodeResourcesFitArgs = {}): Plugin<Reques
       nodeAdded: nodeHasCapacity,
       nodeAllocatableChanged: nodeHasCapacity,
       podRemoved: podFreedCapacity,
+      devicesChanged: (pod, _event, { devices }) =>
+        [...wantedOf(pod).keys()].some((resource) => devices.inventory.classBacking(resource)),
     },
     signature: (pod) => computePodRequests(pod).key,
     preFilter: (pod) => ({ outcome: 'filter', state: wantedOf(pod) }),

@@ -13,7 +13,7 @@ import {
   termMatcher,
   tolerates,
 } from '@flotilla/api';
-import type { Diagnosis, Shortfall } from '../framework/rejection.ts';
+import type { Diagnosis, Shortfall } from './rejection.ts';
 import type { NodeTable } from '../nodes/node-table.ts';
 
 interface Rejected {
@@ -50,11 +50,15 @@ function rowsRejectedBy(rejections: Diagnosis['rejections'], plugin: string): re
 }
 
 /**
- * Returns the advice from the first rejection that carries a `remedy`. The plugins for volumes, pod affinity and
+ * Returns the advice from the closest rejection that carries a `remedy`. The plugins for volumes, devices, pod affinity and
  * topology spread set that field, and custom plugins can too.
  */
 function withRemedy({ nodes, rejections }: Rejected): string | undefined {
-  const row = rejections.findIndex((rejection) => rejection?.rejection.remedy !== undefined);
+  let [row, highest] = [-1, -Infinity];
+  for (const [at, one] of rejections.entries()) {
+    const { remedy, closeness = 0 } = one?.rejection ?? {};
+    if (remedy !== undefined && closeness > highest) [row, highest] = [at, closeness];
+  }
   const remedy = rejections[row]?.rejection.remedy;
   return remedy === undefined ? undefined : closest(nodes, row, remedy);
 }
