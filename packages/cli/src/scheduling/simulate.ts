@@ -11,6 +11,15 @@ import {
   builtinKinds,
   controllerOf,
   decodeObject,
+  deviceClasses,
+  podGroups,
+  priorityClasses,
+  resourceClaimTemplates,
+  resourceClaims,
+  resourceSlices,
+  deviceTaintRules,
+  type PodGroup,
+  type PriorityClass,
   isFinished,
   isTerminating,
   nodes,
@@ -128,23 +137,46 @@ function snapshotWith(there: readonly KubeObject[], coming: readonly KubeObject[
   const ofKinds = (...kinds: readonly Kind[]) => coming.filter(({ kind }) => kinds.some((one) => one.kind === kind));
   // Mark the manifest's PersistentVolumes as Available, as the volume controller would.
   const volumes = ofKinds(persistentVolumes).map((volume) => ({ ...volume, status: { phase: 'Available' } }));
-  const apart = new Set(ofKinds(pods, persistentVolumeClaims, persistentVolumes, nodes));
-  // If an object appears twice, the later one wins. The manifest's nodes and volumes come first so that existing ones
+  const groups = ofKinds(podGroups).map((group) => withPriority(group as PodGroup, [...there, ...coming]));
+  const apart = new Set(ofKinds(pods, persistentVolumeClaims, persistentVolumes, nodes, resourceClaims, podGroups));
+  // If an object appears twice, the later one wins. The manifest's nodes, volumes and ResourceClaims come first so that existing ones
   // keep their state from the cluster. Its other objects come last and override the cluster's.
-  return buildSnapshot([...volumes, ...ofKinds(nodes), ...there, ...coming.filter((object) => !apart.has(object))]);
+  return buildSnapshot([
+    ...volumes,
+    ...ofKinds(nodes, resourceClaims),
+    ...there,
+    ...groups,
+    ...coming.filter((object) => !apart.has(object)),
+  ]);
 }
 
-/**
- * Reads the objects of a snapshot file. Nodes and pods are validated and defaulted, because they may be written by
- * hand.
- */
+/** Gives a PodGroup the priority of its class or of the default class, as admission would. */
+function withPriority(group: PodGroup, objects: readonly KubeObject[]): PodGroup {
+  const { priorityClassName: name } = group.spec;
+  const classes = objects.filter((one): one is PriorityClass => one.kind === priorityClasses.kind);
+  const own = classes.findLast(({ metadata, globalDefault }) => (name ? metadata.name === name : globalDefault));
+  return own ? { ...group, spec: { ...group.spec, priority: own.value } } : group;
+}
+
+const decodedKinds: readonly Kind[] = [
+  pods,
+  podGroups,
+  deviceClasses,
+  deviceTaintRules,
+  resourceClaims,
+  resourceClaimTemplates,
+  resourceSlices,
+];
+
+/** Reads the objects of a snapshot file. Those that people write themselves are decoded and defaulted. */
 const objectsOf = (file: string): readonly KubeObject[] =>
   readManifests(file).map(({ apiVersion, kind, name, object }) => {
     try {
       if (apiVersion === 'v1' && kind === nodes.kind) return nodeOf(object);
-      if (apiVersion !== 'v1' || kind !== pods.kind) return object as unknown as KubeObject;
-      const pod = pods.resource.defaults(decodeObject(pods, object).object);
-      return { ...pod, spec: withPodLevelDefaults(pod.spec) };
+      const known = decodedKinds.find((one) => one.kind === kind && one.apiVersion === apiVersion);
+      if (!known) return object as unknown as KubeObject;
+      const decoded = known.resource.defaults(decodeObject(known, object).object);
+      return known === pods ? { ...decoded, spec: withPodLevelDefaults((decoded as Pod).spec) } : decoded;
     } catch (cause) {
       throw new OperatingError('MANIFEST_INVALID', `${file}: ${kind} ${name}: ${errorMessageOf(cause)}`, { cause });
     }
@@ -164,6 +196,9 @@ const objectsIn = (kubeconfig: string, signal: AbortSignal): Promise<readonly Ku
   withClient(kubeconfig, async (client) => {
     const { caches } = await readSnapshot(client, signal);
     const lists = await Promise.all(foreseeingKinds.map((kind) => client.resource(kind).list({ signal })));
+    // A cluster without DeviceClasses may not serve the templates.
+    if (caches.get(deviceClasses.plural)?.size)
+      lists.push(await client.resource(resourceClaimTemplates).list({ signal }));
     return [...[...caches.values()].flatMap((cache) => cache.list()), ...lists.flatMap(({ items }) => items)];
   });
 

@@ -6,6 +6,7 @@ import { type ApiClient, keyOf } from '@flotilla/api-client';
 import {
   type NodeExplanation,
   amountText,
+  explainGroup,
   explainPod,
   collectNominations,
   profileFor,
@@ -32,7 +33,16 @@ export async function whyPod({ kubeconfig, pod: name, namespace, configFile, sig
     const profile = profileFor(pod, await loadProfiles(snapshot, configFile));
     const explanations = explainPod(pod, buildNodeTable(snapshot), profile, collectNominations(snapshot));
     const tables = explanationTables(explanations, pod.spec.nodeName);
-    return [headline(pod), '', ...tables, ...troubleOnNode(pod), ...(await warningsOf(pod, client, signal))].join('\n');
+    const group = explainGroup(pod, snapshot, profile);
+    const together = group === undefined ? [] : [group, '', 'The pod alone:'];
+    return [
+      headline(pod),
+      '',
+      ...together,
+      ...tables,
+      ...troubleOnNode(pod),
+      ...(await warningsOf(pod, client, signal)),
+    ].join('\n');
   });
 }
 
@@ -82,7 +92,8 @@ function explanationTables(explanations: readonly NodeExplanation[], chosen: str
     ['NODE', 'REFUSED BY', 'REASON'],
     ...refusing.map(({ node, rejection: { plugin, rejection } }) => {
       const missing = (rejection.shortfalls ?? []).map(amountText).join(', ');
-      return [node, plugin, rejection.reasons.join(', ') + (missing === '' ? '' : ` (short by ${missing})`)];
+      const detail = missing === '' ? rejection.remedy : `short by ${missing}`;
+      return [node, plugin, rejection.reasons.join(', ') + (detail === undefined ? '' : ` (${detail})`)];
     }),
   ]);
   return [...(fitting.length > 0 ? [scores] : []), ...(refusing.length > 0 ? [rejections] : [])];

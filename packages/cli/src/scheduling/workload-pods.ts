@@ -1,6 +1,6 @@
 /**
- * Predicts the pods that the controllers would create for an object of a manifest, and the PersistentVolumeClaims that
- * would be created for those pods.
+ * Predicts the pods that the controllers would create for an object of a manifest, and the PersistentVolumeClaims and
+ * ResourceClaims that would be created for those pods.
  */
 import {
   type CronJob,
@@ -15,8 +15,10 @@ import {
   ephemeralClaimName,
   podTemplateHash,
   pods,
+  resourceClaimTemplates,
+  type resourceV1,
 } from '@flotilla/api';
-import { createMemoryServer } from '@flotilla/api-client';
+import { createMemoryServer, keyOf } from '@flotilla/api-client';
 import { foreseenPod } from '@flotilla/apiserver';
 import {
   daemonPod,
@@ -26,6 +28,7 @@ import {
   memberPod,
   podOfTemplate,
 } from '@flotilla/controllers';
+import { memoizedWeakly } from '@flotilla/base';
 import type { ComingPod } from '@flotilla/scheduler';
 
 interface WorkloadPods {
@@ -60,7 +63,9 @@ interface Cluster {
  * treated as one of its Jobs.
  */
 export async function workloadPods(object: KubeObject, { nodes, objects }: Cluster): Promise<WorkloadPods | undefined> {
-  if (object.kind === pods.kind) return copiesOf(await foreseenPod(object as Pod, objects));
+  const coming = (pod: Pod, claims?: readonly PersistentVolumeClaim[]): ComingPod =>
+    withResourceClaims(withVolumeClaims(pod, claims), objects);
+  if (object.kind === pods.kind) return copiesOf(await foreseenPod(object as Pod, objects), coming);
   const { spec = {} }: { readonly spec?: WorkloadSpec } =
     object.kind === 'CronJob' ? (object as CronJob).spec.jobTemplate : (object as { readonly spec?: WorkloadSpec });
   if (!spec.template?.spec) return undefined;
@@ -87,7 +92,7 @@ export async function workloadPods(object: KubeObject, { nodes, objects }: Clust
   return { pods: Array.from({ length }, (_none, i) => make(i)), further: (index) => make(length + index) };
 }
 
-function copiesOf(pod: Pod): WorkloadPods {
+function copiesOf(pod: Pod, coming: (pod: Pod) => ComingPod): WorkloadPods {
   const copy = (index: number): Pod => ({
     ...pod,
     metadata: { ...pod.metadata, name: `${pod.metadata.name}-more-${index}` },
@@ -114,7 +119,7 @@ function podWithDefaults(template: PodTemplateSpec): Promise<Pod> {
  * Prepares a pod for the simulation: gives it a UID, and pairs it with `claims` plus a PersistentVolumeClaim for each
  * of its ephemeral volumes.
  */
-function coming(made: Pod, claims: readonly PersistentVolumeClaim[] = []): ComingPod {
+function withVolumeClaims(made: Pod, claims: readonly PersistentVolumeClaim[] = []): ComingPod {
   const { namespace, name } = made.metadata;
   const pod = { ...made, metadata: { ...made.metadata, uid: `${namespace}/${name}` } };
   const own = (pod.spec.volumes ?? []).flatMap((volume): PersistentVolumeClaim[] => {
@@ -125,4 +130,33 @@ function coming(made: Pod, claims: readonly PersistentVolumeClaim[] = []): Comin
     return [{ apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata, spec: template.spec }];
   });
   return { pod, claims: [...claims, ...own] };
+}
+
+const claimTemplatesAmong = memoizedWeakly((objects: readonly KubeObject[]) => {
+  const templates = objects.filter(
+    (one): one is resourceV1.ResourceClaimTemplate => one.kind === resourceClaimTemplates.kind,
+  );
+  return new Map(templates.map((template) => [keyOf(template), template]));
+});
+
+/** Generates a ResourceClaim from each of the pod's templates that exists, and names the claims in the pod's status. */
+function withResourceClaims(coming: ComingPod, objects: readonly KubeObject[]): ComingPod {
+  const { pod } = coming;
+  const { namespace } = pod.metadata;
+  const generated = (pod.spec.resourceClaims ?? []).flatMap(({ name, resourceClaimTemplateName }) => {
+    const template = claimTemplatesAmong(objects).get(`${namespace}/${resourceClaimTemplateName}`);
+    if (!template || resourceClaimTemplateName === undefined) return [];
+    const metadata = { namespace, name: `${pod.metadata.name}-${name}`, ownerReferences: [controllerReference(pod)] };
+    return {
+      name,
+      claim: { apiVersion: template.apiVersion, kind: 'ResourceClaim', metadata, spec: template.spec.spec },
+    };
+  });
+  if (generated.length === 0) return coming;
+  const resourceClaimStatuses = generated.map(({ name, claim }) => ({ name, resourceClaimName: claim.metadata.name }));
+  return {
+    ...coming,
+    pod: { ...pod, status: { resourceClaimStatuses } },
+    resourceClaims: generated.map(({ claim }) => claim),
+  };
 }
