@@ -6,6 +6,7 @@ import { type OptionTable, endAfter, endAll } from '@flotilla/base';
 import { type PolicyReport, startNetworkReport, withSuspects } from '@flotilla/network';
 import { identifyChild, writeJson } from '@flotilla/linux';
 import { type ProxyOptions, startProxy } from './proxy.ts';
+import { kubeProxyPorts, serveStatusPorts } from './status-ports.ts';
 import { parseProxyMode, proxyOptions } from './options.ts';
 import { type Daemon, daemonMain, parseLogLevel } from '@flotilla/base/daemon';
 import {
@@ -72,7 +73,11 @@ export const daemon: Daemon<typeof table> = {
           metrics,
           logger: log,
         }).catch((error: unknown) => endAfter(error, [() => report?.close()]));
-        const close = (): Promise<void> => endAll([() => running.close(), () => report?.close()]);
+        const closeStatus = flags['status-ports']
+          ? await serveStatusPorts({ ports: kubeProxyPorts, status: running.status, clock, logger: log })
+          : undefined;
+        const close = (): Promise<void> =>
+          endAll([() => closeStatus?.(), () => running.close(), () => report?.close()]);
         const started = { stopped: running.stopped, ready: running.synced, close };
         return serve(started, { client, logger: log, readiness: syncedCheck(running.synced) });
       });

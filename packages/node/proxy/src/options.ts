@@ -68,6 +68,11 @@ export const proxyOptions = {
     placeholder: 'IP',
     help: "Send kube-dns traffic to this machine's own DNS server for as long as the proxy runs",
   },
+  'status-ports': {
+    kind: 'boolean',
+    default: false,
+    help: 'Serve /healthz at 127.0.0.1:10256 and /proxyMode at 127.0.0.1:10249, as kube-proxy does',
+  },
   'proxy-mode': {
     kind: 'string',
     default: 'auto',

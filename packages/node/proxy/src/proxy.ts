@@ -23,6 +23,7 @@ import {
 } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
 import { createTableKeeper } from '@flotilla/linux';
+import type { ProxyStatus } from './status-ports.ts';
 import { createServiceEvents } from './service-events.ts';
 import { type Dataplane, withLocalhostIn } from './table/dataplane.ts';
 import { createExternalIpFilter } from './external-ips.ts';
@@ -113,6 +114,7 @@ export interface Proxy extends Running {
    * machine holds the port.
    */
   routes: Dataplane['routes'];
+  status(): ProxyStatus;
 }
 
 /** Delay before a failed dataplane update is retried. */
@@ -163,6 +165,11 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   const health = createHealthServers(isOutside ? [] : nodePortAddresses, common);
   const all = [...Object.values(informers), ...podsByNode];
   let scheduled = false;
+  let status: ProxyStatus = {
+    mode: dataplane === sockets ? 'userspace' : 'nftables',
+    syncedAtMs: undefined,
+    hasSyncFailed: false,
+  };
   const metrics = options.metrics && proxyMetrics(options.metrics, nodePortAddresses, clock);
   if (metrics) {
     informers.slices.onChange({
@@ -232,7 +239,9 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
       health.update(isOutside ? [] : clashes.withFreePorts(healthChecks(input)));
       await dataplane.apply(clashes.withoutClashes(table));
       succeeded?.();
+      status = { ...status, syncedAtMs: clock.wallMs(), hasSyncFailed: false };
     } catch (error) {
+      status = { ...status, hasSyncFailed: true };
       logger.warn('failed to sync Services', { reason: errorMessageOf(error) });
       clock.after(retryMs, schedule, { unref: true });
     }
@@ -272,6 +281,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     synced,
     stopped: group.stopped,
     routes: () => dataplane.routes(),
+    status: () => status,
     close: () => (closing ??= close()),
   };
 }
