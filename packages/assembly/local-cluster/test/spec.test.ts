@@ -315,3 +315,14 @@ void t.test(
     );
   },
 );
+
+void t.test("a node with a network of its own has Kubernetes' ports, unless the user has chosen another", async (t) => {
+  const portsWith = (type: 'sandbox' | 'process') =>
+    specFor('kubelets: [{ name: a, port: 6 }, { name: b, port: 7 }]', {
+      runtime: { type },
+      nodesWithChosenPort: ['a'],
+    }).machines.flatMap(({ worker }) => worker?.kubeletPort ?? []);
+  t.strictSame(portsWith('sandbox'), [6, 10_250]);
+  t.strictSame(portsWith('process'), [6, 7]);
+  t.match(find('sandbox', 'a-proxy')?.options, { 'status-ports': true });
+});

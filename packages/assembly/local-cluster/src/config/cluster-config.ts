@@ -102,8 +102,8 @@ export const clusterConfigSchema = mapping({
   /** Whether a process that exits is restarted. Use `never` to watch how the cluster handles a lost machine. */
   restart: withDefault(oneOf(['always', 'never']), 'always'),
   /**
-   * With `auto`, each port that is omitted or 0 gets a free port at the first start, which is then kept. With `fixed`,
-   * every port must be given.
+   * With `auto`, each port that is omitted or 0 gets a free port at the first start, which is then kept. A node with
+   * a network of its own gets 10250 instead. With `fixed`, every port must be given.
    */
   ports: withDefault(oneOf(['fixed', 'auto']), 'auto'),
   /** The load balancer in front of the API servers. The kubeconfig points to its port. */

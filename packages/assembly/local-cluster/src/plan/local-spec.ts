@@ -28,6 +28,8 @@ const ipv6PodCidr = (index: number): string => `${ipAddressIn(`fd00:10:244:${ind
 /** The offsets of the fixed addresses within the nodes' CIDR. The DNS servers come right after the gateway. */
 const [gateway, firstDnsServer, ingress, host, firstNode] = [1, 2, 9, 10, 11];
 
+const usualKubeletPort = 10_250;
+
 export interface LocalSpecOptions extends Pick<ClusterSpec, 'stateDirectory' | 'firstName' | 'grpcEngine'> {
   /** The name of the context in the administrator's kubeconfig. Default: the cluster's name. */
   readonly contextName?: string;
@@ -43,6 +45,11 @@ export interface LocalSpecOptions extends Pick<ClusterSpec, 'stateDirectory' | '
    * all nodes.
    */
   readonly initialNodes?: number;
+  /**
+   * The nodes whose port the user has chosen. Each other node that has a network of its own gets Kubernetes' port.
+   * Default: all nodes.
+   */
+  readonly nodesWithChosenPort?: readonly string[];
   /** The number of simulated nodes. Default: 0. */
   readonly simulatedNodes?: number | undefined;
 }
@@ -70,7 +77,7 @@ export function localSpec(config: ClusterConfig, options: LocalSpecOptions): Loc
     machines: [
       { name: 'localhost', address: loopback, isAdmin: true, simulatedNodes },
       ...servers(config),
-      ...workers(config, runtime, ranges).map((worker) => ({
+      ...workers(config, options, ranges).map((worker) => ({
         ...worker,
         absence: (['removed', 'stopped'] as const).find((how) => nodeChanges[how].includes(worker.name)),
       })),
@@ -178,12 +185,16 @@ function servers({ store: { members }, apiServers, schedulers, controllers }: Cl
   }));
 }
 
-function workers({ kubelets, dualStack }: ClusterConfig, runtime: RuntimeSpec, ranges: Ranges): readonly Machine[] {
+function workers(
+  { kubelets, dualStack }: ClusterConfig,
+  { runtime, nodesWithChosenPort }: LocalSpecOptions,
+  ranges: Ranges,
+): readonly Machine[] {
   const isSandbox = runtime.type === 'sandbox';
   return kubelets.map(({ name, port, labels, taints }, i) => {
     const sandboxAddress = addressAt(ranges.nodes, firstNode + i);
     const worker = {
-      kubeletPort: port,
+      kubeletPort: isSandbox && nodesWithChosenPort?.includes(name) === false ? usualKubeletPort : port,
       podCidr: `${addressAt(isSandbox ? ranges.pods : ranges.processPods, i * 256)}/24`,
       ...(dualStack && { ipv6: { nodeAddress: ipAddressIn(ipv6Cidrs.nodes, firstNode + i), podCidr: ipv6PodCidr(i) } }),
       certSans: [loopback, sandboxAddress],

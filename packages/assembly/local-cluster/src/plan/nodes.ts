@@ -73,7 +73,10 @@ export function extendKubelet(input: LocalInput): Addition<PlannedKubeletOptions
 
 export function extendProxy(input: LocalInput): Addition<PlannedProxyOptions> {
   return {
-    options: { kubeconfig: componentKubeconfigPath(input, proxyIdentity) },
+    options: {
+      kubeconfig: componentKubeconfigPath(input, proxyIdentity),
+      ...(input.spec.sandbox && { 'status-ports': true }),
+    },
     enter: input.outputs.namespaces?.enterNode(input.machine.name),
     waitsFor: ['late-networks'],
   };

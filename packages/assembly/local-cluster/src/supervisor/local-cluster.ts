@@ -174,6 +174,7 @@ async function launchCluster(
     ranges,
     firstPeerPorts: readFirstPeerPorts(state),
     initialNodes: config.kubelets.length,
+    nodesWithChosenPort: requested.kubelets.filter(({ port }) => port !== 0).map(({ name }) => name),
     contextName: kubeconfigContextName(state),
     firstName: existsSync(state.firstName) ? readFileSync(state.firstName, 'utf8') : undefined,
     simulatedNodes,
