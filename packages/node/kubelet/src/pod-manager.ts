@@ -46,6 +46,8 @@ import type { LocalMounts } from './volume/local-mounts.ts';
 import type { NodeDirectories } from './volume/node-directories.ts';
 import { openPodDirectories } from './volume/pod-directories.ts';
 import { createPodVolumes } from './volume/pod-volumes.ts';
+import { createPodCertificates } from './volume/pod-certificates.ts';
+import { createTrustBundles } from './volume/trust-bundles.ts';
 import { createPodTokens } from './volume/service-account-tokens.ts';
 import { createContainerSync } from './worker/container-sync.ts';
 import { createPodCleanup } from './worker/pod-cleanup.ts';
@@ -227,6 +229,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
   const { directories, services, configWatches, configs, targets, runHook, createStops } = shared;
   const ignoredAnnotations = images ? [] : admissionHooks.annotations;
   const pullRecords = images && openPullRecords(options.pullRecordsDirectory, images);
+  const openTrustBundles = createTrustBundles({ client, clock, logger });
   const awaitPolicies = createPolicyGate(options.policiesLoadedFile, clock);
   const startSandbox = sandboxStarter({ ...options, runtime, configs, awaitPolicies });
   const hostPrograms = { runtime: nodeRuntime, imageFallback: options.imageFallback, client, recordEvent };
@@ -238,7 +241,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
   return (pod: Pod, { stopped, unwanted, probeListener, wake, reportStatus }: WorkerHandle): PodParts => {
     const prober = createProber({ runtime, dial, targets, freezer: options.freezer, clock, ...probeListener });
     const stops = createStops(stopped);
-    const tokens = createPodTokens({ client, clock, randomness: systemRandomness, logger });
+    const requesting = { client, clock, randomness: systemRandomness, logger };
     const mountsImages = nodeRuntime.mountsImages === true;
     const volumes = createPodVolumes(
       {
@@ -247,7 +250,9 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
         configWatches,
         csi,
         metrics: options.metrics.volumes,
-        tokens,
+        tokens: createPodTokens(requesting),
+        openTrustBundles,
+        openCertificates: (changed) => createPodCertificates(requesting, changed),
         directories,
         nodeDirectories: options.nodeDirectories,
         localMounts: options.localMounts,

@@ -1,6 +1,6 @@
 /**
  * Sets up the volumes of one pod as host paths, before its first container starts. While the pod runs, projected files
- * are updated when their ConfigMaps and Secrets change, and tokens are renewed before they expire.
+ * are updated when their ConfigMaps and Secrets change, and tokens and certificates are renewed before they expire.
  */
 import { type Pod, type ProjectedVolumeSource, type Volume, volumeDirectoryName } from '@flotilla/api';
 import { parseResourceVersion } from '@flotilla/api-client';
@@ -21,10 +21,12 @@ import { type MemoryVolumes, watchMemoryVolumes } from './memory-volumes.ts';
 import { type NfsOptions, mountNfs, nfsMountsName, unmountNfs } from './nfs.ts';
 import type { NodeDirectories } from './node-directories.ts';
 import { giveToGroup, giveToUsers } from './ownership.ts';
+import type { PodCertificates } from './pod-certificates.ts';
 import type { PodDirectories } from './pod-directories.ts';
 import { projectedFiles, projectionBudget, toProjectedSource } from './projection.ts';
 import { checkMountOptions, releaseExclusiveVolumes, reserveIfExclusive } from './restrictions.ts';
 import type { PodTokens } from './service-account-tokens.ts';
+import type { OpenTrustBundles } from './trust-bundles.ts';
 import type { ResolvedVolume, VolumeMetrics } from './volume-metrics.ts';
 import { volumeHooks } from '../docker/hooks.ts';
 
@@ -56,6 +58,8 @@ export interface PodVolumesOptions extends NfsOptions {
   readonly csi: NodeCsi;
   readonly metrics: Pick<VolumeMetrics, 'mount'>;
   readonly tokens: PodTokens;
+  readonly openTrustBundles: OpenTrustBundles;
+  openCertificates(changed: () => void): PodCertificates;
   readonly directories: PodDirectories;
   readonly nodeDirectories: NodeDirectories;
   readonly localMounts: LocalMounts;
@@ -89,53 +93,28 @@ function isStale({ current, isRead, seenRevision }: Followed): boolean {
 }
 
 function isConfidential({ sources }: ProjectedVolumeSource): boolean {
-  return sources.some(({ secret, serviceAccountToken }) => (secret ?? serviceAccountToken) !== undefined);
+  return sources.some((one) => (one.secret ?? one.serviceAccountToken ?? one.podCertificate) !== undefined);
 }
 
 /**
  * Creates the volume manager of one pod.
- * @param changed called when a projected ConfigMap or Secret has changed, so that the caller should call `refresh`
+ * @param changed called when the source of a projected file has changed, so that the caller should call `refresh`
  */
 export function createPodVolumes(options: PodVolumesOptions, changed: () => void): PodVolumes {
-  const { csi, tokens, fileOwners, ownUser, mountsImages, node, clock } = options;
+  const { csi, tokens, fileOwners, mountsImages, clock } = options;
   const prepareHostPath = createHostPaths(options);
   const { directories, expectFiles, ...losses } = watchMemoryVolumes(options.directories, clock);
-  const objects = followConfigObjects(options, changed);
+  const projector = createProjector({ ...options, directories }, { changed, expectFiles });
   /** The names of the volumes to which the pod's `fsGroup` has already been applied. */
   const given = new Set<string>();
-  /** The version of the Pod object from which the projected files were last written. */
-  let written: Pod | undefined;
   /** True while `prepare` has started but has not yet set up all volumes. The pod cannot start until then. */
   let isWaiting = false;
-  /** The size budget for the pod's projected files. It is reset for each pass over the volumes. */
-  let spend = projectionBudget();
-
-  const writeFiles = async (
-    pod: Pod,
-    { name, projection }: { readonly name: string; readonly projection: ProjectedVolumeSource },
-    signal: AbortSignal,
-  ): Promise<string> => {
-    const { uid } = podIdentityOf(pod);
-    const inMemory = isConfidential(projection) ? directories.volumeInMemory(uid, name) : undefined;
-    const path = inMemory ?? directories.volumeOnDisk(uid, name);
-    const files = await projectedFiles(projection, {
-      pod,
-      spend,
-      ownUser,
-      placement: { ...node, podAddresses: (pod.status?.podIPs ?? []).map(({ ip }) => ip) },
-      read: (object) => objects.read(object, signal),
-      token: async (wanted) => (await tokens.get(pod, wanted, signal)).text,
-    });
-    await writeOwnedFiles({ fileOwners, clock }, { pod, path, files });
-    if (inMemory !== undefined) expectFiles(name, path);
-    return path;
-  };
 
   const prepareVolume = async (pod: Pod, { volume, bound }: ResolvedVolume, signal: AbortSignal): Promise<string> => {
     const { name, emptyDir, hostPath } = volume;
     const { uid } = podIdentityOf(pod);
     const projection = toProjectedSource(volume);
-    if (projection) return writeFiles(pod, { name, projection }, signal);
+    if (projection) return projector.writeFiles(pod, { name, projection }, signal);
     volumeHooks.checkBindSource(pod, volume);
     if (hostPath) return prepareHostPath(pod, hostPath);
     if (volume.csi ?? bound?.persistentVolume.spec.csi) return csi.setUp(pod, { volume, bound }, signal);
@@ -168,32 +147,88 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       const paths = new Map<string, string>();
       isWaiting = true;
       csi.expectDriver(pod);
-      spend = projectionBudget();
-      for (const volume of pod.spec.volumes ?? []) {
-        // Skip image volumes, because the runtime mounts them when it creates a container.
-        if (volume.image && mountsImages) continue;
-        paths.set(volume.name, await named(volume.name, signal, mount(pod, volume, signal)));
-      }
+      await projector.runPass(pod, async () => {
+        for (const volume of pod.spec.volumes ?? []) {
+          // Skip image volumes, because the runtime mounts them when it creates a container.
+          if (volume.image && mountsImages) continue;
+          paths.set(volume.name, await named(volume.name, signal, mount(pod, volume, signal)));
+        }
+      });
       isWaiting = false;
-      written = pod;
       return paths;
     },
     async refresh(pod, signal) {
       if (!isWaiting) csi.refresh(pod);
       const untilRenewalMs = (): number => Math.max(0, tokens.renewAtMs() - clock.wallMs());
-      const isCurrent = pod === written && !objects.isAnyStale() && !losses.areFilesMissing();
+      const isCurrent = projector.isCurrent(pod) && !losses.areFilesMissing();
       if (isWaiting || (isCurrent && untilRenewalMs() > 0)) return untilRenewalMs();
-      spend = projectionBudget();
-      for (const volume of pod.spec.volumes ?? []) {
-        const [{ name }, projection] = [volume, toProjectedSource(volume)];
-        if (projection) await named(name, signal, writeFiles(pod, { name, projection }, signal));
-      }
-      written = pod;
+      await projector.runPass(pod, async () => {
+        for (const volume of pod.spec.volumes ?? []) {
+          const [{ name }, projection] = [volume, toProjectedSource(volume)];
+          if (projection) await named(name, signal, projector.writeFiles(pod, { name, projection }, signal));
+        }
+      });
       return untilRenewalMs();
     },
     tearDown: (pod) => tearDownVolumes(options, pod),
     ...losses,
-    close: objects.close,
+    close: projector.close,
+  };
+}
+
+/** Writes the projected volumes of one pod, and tracks whether their sources have changed since. */
+function createProjector(
+  options: Omit<PodVolumesOptions, 'directories'> & Pick<MemoryVolumes, 'directories'>,
+  { changed, expectFiles }: Pick<MemoryVolumes, 'expectFiles'> & { changed(): void },
+) {
+  const { directories, tokens, fileOwners, ownUser, node, clock } = options;
+  /** The version of the Pod object from which the files were last written, unless a certificate has changed since. */
+  let written: Pod | undefined;
+  /** The size budget for the pod's projected files. It is reset for each pass over the volumes. */
+  let spend = projectionBudget();
+  const outdate = (): void => {
+    written = undefined;
+    changed();
+  };
+  const objects = followConfigObjects(options, changed);
+  const [bundles, certificates] = [options.openTrustBundles(outdate), options.openCertificates(outdate)];
+
+  const writeFiles = async (
+    pod: Pod,
+    { name, projection }: { readonly name: string; readonly projection: ProjectedVolumeSource },
+    signal: AbortSignal,
+  ): Promise<string> => {
+    const { uid } = podIdentityOf(pod);
+    const inMemory = isConfidential(projection) ? directories.volumeInMemory(uid, name) : undefined;
+    const path = inMemory ?? directories.volumeOnDisk(uid, name);
+    const files = await projectedFiles(projection, {
+      pod,
+      spend,
+      ownUser,
+      placement: { ...node, podAddresses: (pod.status?.podIPs ?? []).map(({ ip }) => ip) },
+      read: (object) => objects.read(object, signal),
+      token: async (wanted) => (await tokens.get(pod, wanted, signal)).text,
+      trustAnchors: (wanted) => bundles.read(wanted, signal),
+      credential: (wanted, index) => certificates.get(pod, `${name}/${index}`, wanted),
+    });
+    await writeOwnedFiles({ fileOwners, clock }, { pod, path, files });
+    if (inMemory !== undefined) expectFiles(name, path);
+    return path;
+  };
+
+  return {
+    writeFiles,
+    /** Runs one pass over the volumes. A source that changes meanwhile leaves the files outdated. */
+    async runPass(pod: Pod, pass: () => Promise<void>): Promise<void> {
+      spend = projectionBudget();
+      written = pod;
+      await pass().catch((error: unknown) => {
+        written = undefined;
+        throw error;
+      });
+    },
+    isCurrent: (pod: Pod): boolean => pod === written && !objects.isAnyStale(),
+    close: (): void => [objects, bundles, certificates].forEach((source) => source.close()),
   };
 }
 
@@ -226,7 +261,10 @@ function nfsMountsOf({ directories }: PodVolumesOptions, pod: Pod): string {
 }
 
 /** Caches the ConfigMaps and Secrets of one pod. An object is read again only after its watch has reported a change. */
-function followConfigObjects({ client, configWatches }: PodVolumesOptions, changed: () => void) {
+function followConfigObjects(
+  { client, configWatches }: Pick<PodVolumesOptions, 'client' | 'configWatches'>,
+  changed: () => void,
+) {
   const objects = new Map<string, Followed>();
 
   /**

@@ -1,6 +1,6 @@
 /**
- * Computes the files of a volume that is built from API data: keys of ConfigMaps and Secrets, fields of the pod, and
- * ServiceAccount tokens. A `projected` volume has any number of such sources. A `configMap`, `secret` or `downwardAPI`
+ * Computes the files of a volume that is built from API data: keys of ConfigMaps and Secrets, fields of the pod,
+ * ServiceAccount tokens and certificates. A `projected` volume has any number of such sources. A `configMap`, `secret` or `downwardAPI`
  * volume is treated as a projected volume with one source.
  */
 import type {
@@ -15,6 +15,7 @@ import { OperatingError } from '@flotilla/base';
 import type { ConfigObject, ConfigObjectName } from '../pod/config-objects.ts';
 import { fieldValue, resourceValue, type PodPlacement } from '../pod/downward-api.ts';
 import { type SizeBudget, sizeBudget } from '../pod/size-budget.ts';
+import type { PodCredential } from './pod-certificates.ts';
 import { insideVolume } from './sub-path.ts';
 
 export interface VolumeFile {
@@ -36,6 +37,9 @@ export interface ProjectionSources {
   readonly spend: SizeBudget;
   read(name: ConfigObjectName): Promise<ConfigObject | undefined>;
   token(wanted: NonNullable<VolumeProjection['serviceAccountToken']>): Promise<string>;
+  trustAnchors(wanted: NonNullable<VolumeProjection['clusterTrustBundle']>): Promise<string>;
+  /** @param index the position of the projection among the volume's sources */
+  credential(wanted: NonNullable<VolumeProjection['podCertificate']>, index: number): PodCredential;
 }
 
 const defaultFileMode = 0o644;
@@ -70,15 +74,16 @@ export function toProjectedSource({
 
 /**
  * Returns the contents, modes and owners of all files of a projected volume.
- * @throws OperatingError `CONTAINER_CONFIG`, `TOKEN_REFUSED`, `VOLUME_UNSUPPORTED`
+ * @throws OperatingError `CONTAINER_CONFIG`, `TOKEN_REFUSED`, `TRUST_BUNDLE_MISSING`, `CERTIFICATE_PENDING`,
+ *   `VOLUME_UNSUPPORTED`
  */
 export async function projectedFiles(
   { sources: projections, defaultMode = defaultFileMode }: ProjectedVolumeSource,
   sources: ProjectionSources,
 ): Promise<VolumeFiles> {
   const files = new Map<string, VolumeFile>();
-  for (const projection of projections) {
-    for (const { path, mode = defaultMode, ...file } of await filesOf(projection, sources)) {
+  for (const [index, projection] of projections.entries()) {
+    for (const { path, mode = defaultMode, ...file } of await filesOf(projection, index, sources)) {
       sources.spend(bytesPerFile + file.bytes.length);
       files.set(insideVolume(path), { ...file, mode });
     }
@@ -91,24 +96,44 @@ interface ProjectedFile extends Omit<VolumeFile, 'mode'> {
   readonly mode?: number | undefined;
 }
 
-async function filesOf(projection: VolumeProjection, sources: ProjectionSources): Promise<Iterable<ProjectedFile>> {
-  const { configMap, secret, downwardAPI, serviceAccountToken } = projection;
+async function filesOf(
+  projection: VolumeProjection,
+  index: number,
+  sources: ProjectionSources,
+): Promise<Iterable<ProjectedFile>> {
+  const { configMap, secret, downwardAPI, serviceAccountToken, clusterTrustBundle, podCertificate } = projection;
   if (configMap) return keysOf(configMap, { kind: 'configmap', sources });
   if (secret) return keysOf(secret, { kind: 'secret', sources });
   if (downwardAPI) return fieldFiles(downwardAPI.items ?? [], sources);
   if (serviceAccountToken) {
     const bytes = Buffer.from(await sources.token(serviceAccountToken));
-    return [{ path: serviceAccountToken.path, bytes, ...tokenRights(sources) }];
+    return [{ path: serviceAccountToken.path, bytes, ...credentialRights(sources) }];
+  }
+  if (clusterTrustBundle) {
+    const bytes = Buffer.from(await sources.trustAnchors(clusterTrustBundle));
+    return [{ path: clusterTrustBundle.path, bytes, ...credentialRights(sources) }];
+  }
+  if (podCertificate) {
+    const { key, chain } = sources.credential(podCertificate, index);
+    const { credentialBundlePath, keyPath, certificateChainPath } = podCertificate;
+    const texts = [
+      [credentialBundlePath, key + chain],
+      [keyPath, key],
+      [certificateChainPath, chain],
+    ] as const;
+    return texts.flatMap(([path, text]) =>
+      path ? { path, bytes: Buffer.from(text), ...credentialRights(sources) } : [],
+    );
   }
   const kind = Object.keys(projection)[0] ?? 'unknown';
   throw new OperatingError('VOLUME_UNSUPPORTED', `projected volume source ${kind} is not supported`);
 }
 
 /**
- * Returns the owner and mode of a ServiceAccount token's file. If the pod sets `fsGroup`, or one `runAsUser` for all
- * containers, only that group or user may read the token.
+ * Returns the owner and mode of the file of a token or certificate. If the pod sets `fsGroup`, or one `runAsUser` for
+ * all containers, only that group or user may read the file.
  */
-function tokenRights({ pod: { spec }, ownUser }: ProjectionSources): Pick<ProjectedFile, 'owner' | 'mode'> {
+function credentialRights({ pod: { spec }, ownUser }: ProjectionSources): Pick<ProjectedFile, 'owner' | 'mode'> {
   const containers = [...spec.containers, ...(spec.initContainers ?? [])];
   const { runAsUser, fsGroup } = spec.securityContext ?? {};
   const [owner, ...others] = new Set(containers.map(({ securityContext }) => securityContext?.runAsUser ?? runAsUser));

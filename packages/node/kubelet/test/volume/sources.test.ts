@@ -46,6 +46,8 @@ function openVolumes(f: Fixture, objects: Record<string, object | undefined> = {
       ...f.context,
       client: fakeClient(f, objects),
       runtime: {},
+      openTrustBundles: () => ({ close: () => undefined }),
+      openCertificates: () => ({ close: () => undefined }),
       nodeDirectories: usualDirectories,
       directories: {
         volumeOnDisk: (_, name) => f.path(`disk/${name}`),
@@ -294,7 +296,7 @@ t.test('projected files have their content, mode and owner', async (t) => {
     [{ configMap: { items } }, invalid('references non-existent config key: b')],
     [{ configMap: { name: 'c', items, optional: true } }, [{ path: 'x/y', text: 'configmap c', mode: 1 }]],
     [{ downwardAPI: { items: [{ path: 'cpu', resourceFieldRef }] } }, [{ path: 'cpu', text: '4', mode: 0o644 }]],
-    [{ projected: { sources: [{ clusterTrustBundle: {} }] } }, fails('VOLUME_UNSUPPORTED', /clusterTrustBundle/)],
+    [{ projected: { sources: [{}] } }, fails('VOLUME_UNSUPPORTED', /unknown/)],
     [{ configMap: { items: ['1', '2', '3', '4'].map((path) => ({ key: 'a', path })) } }, invalid(/the files exceed/)],
   ]);
   const user = (runAsUser: number) => ({ securityContext: { runAsUser } });

@@ -1,0 +1,134 @@
+/**
+ * Obtains and renews the certificates of one pod's `podCertificate` projections, through PodCertificateRequests. Each
+ * request has a new key, which never leaves the node. A signer may take long, so requests run in the background.
+ */
+import { type Pod, type VolumeProjection, nodes, podCertificateRequests, serviceAccounts } from '@flotilla/api';
+import { OperatingError, createBackoff, createTaskGroup, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
+import { podIdentityOf } from '../pod/pod-identity.ts';
+import type { PodTokensOptions } from './service-account-tokens.ts';
+import { makeStubRequest } from './stub-request.ts';
+import { pemCertificates } from './trust-bundles.ts';
+
+type Projection = NonNullable<VolumeProjection['podCertificate']>;
+
+/** A private key and its certificate chain, in PEM format. */
+export interface PodCredential {
+  readonly key: string;
+  readonly chain: string;
+}
+
+export interface PodCertificates {
+  /**
+   * Returns the current credential of a projection. The first call starts to request it.
+   * @param id identifies the projection within the pod
+   * @throws OperatingError `CERTIFICATE_PENDING` until the first certificate has been issued
+   */
+  get(pod: Pod, id: string, projection: Projection): PodCredential;
+  close(): void;
+}
+
+interface Wanted {
+  readonly pod: Pod;
+  readonly projection: Projection;
+  readonly signal: AbortSignal;
+}
+
+const maxJitterMs = 300_000;
+/** A renewal is never due sooner than this, whatever the signer says. */
+const minUseMs = 10_000;
+/** Timers stand still while a machine is suspended, so a long wait compares the wall clock this often. */
+const clockCheckMs = 60_000;
+
+/** @param changed called when a certificate has been issued */
+export function createPodCertificates(options: PodTokensOptions, changed: () => void): PodCertificates {
+  const { clock, randomness, logger } = options;
+  const group = createTaskGroup();
+  /** Maps a projection's ID to its credential, or to the reason why it has none yet. */
+  const states = new Map<string, PodCredential | string>();
+
+  const keepIssued = async (id: string, wanted: Wanted): Promise<void> => {
+    const { pod, signal } = wanted;
+    const retry = createBackoff({ initialMs: 1000, maxMs: 300_000 }, randomness);
+    while (!signal.aborted) {
+      try {
+        const { refreshAtMs, ...credential } = await requestCredential(options, wanted);
+        states.set(id, credential);
+        changed();
+        retry.reset();
+        const useMs = Math.max(minUseMs, refreshAtMs - clock.wallMs());
+        const dueMs = clock.wallMs() + useMs + randomness.next() * Math.min(maxJitterMs, useMs / 10);
+        while (!signal.aborted && clock.wallMs() < dueMs)
+          await sleep(clock, Math.min(clockCheckMs, dueMs - clock.wallMs()), signal);
+      } catch (error) {
+        if (signal.aborted) return;
+        const reason = errorMessageOf(error);
+        if (typeof states.get(id) === 'string') states.set(id, reason);
+        logger.warn('failed to obtain a pod certificate', { ...podIdentityOf(pod), reason });
+        // As in Kubernetes, a signer's refusal is final.
+        if (errorCodeOf(error) === 'CERTIFICATE_DENIED') return;
+        await sleep(clock, retry.nextMs(), signal);
+      }
+    }
+  };
+
+  return {
+    get(pod, id, projection) {
+      const state = states.get(id) ?? 'credential bundle is not issued yet';
+      if (typeof state !== 'string') return state;
+      if (!states.has(id)) {
+        states.set(id, state);
+        group.run('pod certificate', (signal) => keepIssued(id, { pod, projection, signal }));
+      }
+      throw new OperatingError('CERTIFICATE_PENDING', state);
+    },
+    close: () => void group.close(),
+  };
+}
+
+async function createRequest({ client }: PodTokensOptions, { pod, projection, signal }: Wanted, stub: Buffer) {
+  const { namespace, name, uid } = podIdentityOf(pod);
+  const { nodeName = '', serviceAccountName = 'default' } = pod.spec;
+  const account = await client.resource(serviceAccounts).get({ namespace, name: serviceAccountName }, { signal });
+  const node = await client.resource(nodes).get({ name: nodeName }, { signal });
+  const { apiVersion, kind } = podCertificateRequests;
+  const ownerReferences = [{ apiVersion: 'v1', kind: 'Pod', name, uid }];
+  const spec = {
+    signerName: projection.signerName,
+    podName: name,
+    podUID: uid,
+    serviceAccountName,
+    serviceAccountUID: account.metadata.uid,
+    nodeName,
+    nodeUID: node.metadata.uid,
+    maxExpirationSeconds: projection.maxExpirationSeconds,
+    stubPKCS10Request: stub.toString('base64'),
+    unverifiedUserAnnotations: projection.userAnnotations,
+  };
+  const metadata = { namespace, name: '', generateName: 'req-', ownerReferences };
+  return client.resource(podCertificateRequests).create({ apiVersion, kind, metadata, spec }, { signal });
+}
+
+/**
+ * Creates a PodCertificateRequest, and waits for the signer's answer.
+ * @throws OperatingError `CERTIFICATE_DENIED`, or an ApiError, for example if the request has been deleted
+ */
+async function requestCredential(options: PodTokensOptions, wanted: Wanted) {
+  const { client, clock, randomness } = options;
+  const { projection, signal } = wanted;
+  const { key, request } = await makeStubRequest(projection.keyType ?? '');
+  const { metadata } = await createRequest(options, wanted, request);
+  const pauses = createBackoff({ initialMs: 200, maxMs: 15_000 }, randomness);
+  for (;;) {
+    await sleep(clock, pauses.nextMs(), signal);
+    signal.throwIfAborted();
+    const { status } = await client.resource(podCertificateRequests).get(metadata, { signal });
+    const verdict = status?.conditions?.find(({ type }) => ['Issued', 'Denied', 'Failed'].includes(type));
+    if (!verdict) continue;
+    if (verdict.type !== 'Issued') {
+      const message = `PodCertificateRequest ${metadata.name} is ${verdict.type} (${verdict.reason}: ${verdict.message})`;
+      throw new OperatingError('CERTIFICATE_DENIED', message);
+    }
+    const chain = pemCertificates(status?.certificateChain ?? '').join('');
+    return { key, chain, refreshAtMs: Date.parse(status?.beginRefreshAt ?? '') || 0 };
+  }
+}
