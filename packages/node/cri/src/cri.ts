@@ -142,9 +142,8 @@ export interface PodSandboxConfig {
 }
 
 /**
- * An annotation that a sandbox has, with the value `true`, if its containers share a pod-level memory limit. Without
- * the annotation, the sandbox's limit is the sum of the containers' limits, and is raised when those are raised. This
- * is our addition to CRI.
+ * An annotation that a sandbox has, with the value `true`, if its pod has pod-level resources. Without the annotation,
+ * the sandbox's memory limit and CPU weight follow the sum over its containers. This is our addition to CRI.
  */
 export const sharedLimitsAnnotation = 'flotilla.pod.shares-limits';
 
@@ -445,6 +444,14 @@ export interface RuntimeService {
   updateContainerResources(request: {
     readonly container_id: string;
     readonly linux: LinuxContainerResources;
+  }): Promise<void>;
+  /**
+   * Sets the limits and the CPU weight that a sandbox's containers share. A limit that is not given stays as it is.
+   * @throws OperatingError `SANDBOX_NOT_FOUND`
+   */
+  updatePodSandboxResources(request: {
+    readonly pod_sandbox_id: string;
+    readonly resources: LinuxContainerResources;
   }): Promise<void>;
   /**
    * Runs a command with the container's user, groups, working directory, environment and namespaces. `timeout` is in

@@ -77,6 +77,8 @@ export interface KubeletOptions {
    * `containerRuntimeVersion`. Default: none.
    */
   readonly runtimeAdvice?: string | undefined;
+  /** The host name of `hostNetwork` pods. Default: that of the machine. */
+  readonly hostname?: string | undefined;
   /** The node's API client. The kubelet does not close it. */
   readonly client: ApiClient;
   /** IP address of the node, and of its `hostNetwork` pods. */
@@ -122,6 +124,8 @@ export interface KubeletOptions {
      * false.
      */
     readonly anonymousAuth?: boolean;
+    /** Whether `/logs/` serves the node's /var/log. Default: false. */
+    readonly servesNodeLogs?: boolean;
     /** Measures the node and returns the response body for `/flotilla/report`. Default: that path is not served. */
     readonly report?: (query: URLSearchParams) => Promise<object>;
   };
@@ -403,7 +407,13 @@ function managePods(
     policiesLoadedFile: options.policiesLoadedFile,
     registryProxy: options.registryProxy,
     sharedImages: options.imageServers && createSharedImages(client, options.imageServers),
-    admission: createPodAdmission({ ...admitting, client, allowedUnsafeSysctls, pods: () => pods.list() }),
+    admission: createPodAdmission({
+      ...admitting,
+      podLimits: nodeRuntime.podLimits,
+      client,
+      allowedUnsafeSysctls,
+      pods: () => pods.list(),
+    }),
     csi,
     recordEvent: podEventRecorder(events),
     currentNode: admitting.currentNode,
@@ -461,11 +471,11 @@ function manageResources(
 }
 
 function nodeSettingsOf(options: KubeletOptions): NodeSettings {
-  const { nodeName, nodeAddress, ipv6, dataDirectory, runtimeAdvice, eviction } = options;
+  const { nodeName, hostname, nodeAddress, ipv6, dataDirectory, runtimeAdvice, eviction } = options;
   const { labels = {}, maxPods = kubeletDefaults.maxPods, reserved = [] } = options;
   const hostAddresses = [nodeAddress, ...(ipv6 ? [ipv6.nodeAddress] : [])];
   const thresholds = eviction?.thresholds ?? [];
-  return { nodeName, labels, hostAddresses, maxPods, dataDirectory, reserved, thresholds, runtimeAdvice };
+  return { nodeName, hostname, labels, hostAddresses, maxPods, dataDirectory, reserved, thresholds, runtimeAdvice };
 }
 
 interface ServerDependencies {
@@ -483,6 +493,7 @@ function startServer(
   const {
     authorizationMode = kubeletDefaults.authorizationMode,
     anonymousAuth = kubeletDefaults.anonymousAuth,
+    servesNodeLogs = false,
     ...listener
   } = options.server;
   return startKubeletServer({
@@ -491,6 +502,7 @@ function startServer(
     runtime: runtime.containers,
     streaming: runtime.streaming,
     nodeName,
+    logDirectory: servesNodeLogs ? directoriesOf(options).nodeDirectories.log : undefined,
     pods: pods.list,
     probeCounts: pods.probeCounts,
     replicas: pods.replicas,

@@ -154,6 +154,11 @@ export const kubeletOptions = {
     check: (value: string) =>
       authorizationModes.includes(value) ? undefined : `"${value}" is not one of ${authorizationModes.join(', ')}`,
   },
+  'enable-system-log-handler': {
+    kind: 'boolean',
+    default: true,
+    help: "Serve the files of the node's /var/log at /logs/",
+  },
   'anonymous-auth': {
     kind: 'boolean',
     default: false,

@@ -1,12 +1,12 @@
 /**
  * Computes the limits of a pod's cgroup, which is the parent of its containers' cgroups. It limits the pod's number of
  * processes, and also its memory, because data that a container leaves in a memory-backed volume or in the pod's IPC
- * namespace stays charged to the pod after the container exits. If the pod has pod-level limits (`spec.resources`), the
- * cgroup gets exactly those limits.
+ * namespace stays charged to the pod after the container exits. If the pod has pod-level resources (`spec.resources`),
+ * the cgroup gets exactly those.
  */
 import type { Clock } from '@flotilla/base';
 import { type Metrics, defaultBuckets } from '@flotilla/base/metrics';
-import { type PodSandboxConfig, sharedLimitsAnnotation } from '@flotilla/cri';
+import { type LinuxContainerResources, type PodSandboxConfig, sharedLimitsAnnotation } from '@flotilla/cri';
 import { type Cgroup, childCgroup, childCgroupNames, readCgroupFile, writeCgroupFile } from '@flotilla/linux';
 
 /** The default maximum number of processes and threads in a pod. A node can configure a different limit. */
@@ -14,7 +14,7 @@ export const defaultPodMaxPids = 4096;
 /** The kernel's minimum CFS quota, in microseconds. */
 export const minCpuQuota = 1000;
 export const maxCpuShares = 262_144;
-export const maxCpuWeight = 10_000;
+const maxCpuWeight = 10_000;
 
 /**
  * Memory that is added to the pod's limit for the sandbox's helper processes, so that a container reaches its own limit
@@ -45,11 +45,34 @@ export function writeLimits(pod: Cgroup, limits: Limits): void {
  * @param maxPids the maximum number of processes and threads, or `Infinity` for no limit
  */
 export function podLimits(config: PodSandboxConfig, maxPids: number): Limits {
-  const { memory_limit_in_bytes: limitBytes = 0, cpu_quota: quota = 0 } = config.linux?.resources ?? {};
-  const bytes = (limitBytes || Infinity) + (sharesLimits(config) ? 0 : overheadBytes);
-  const cpu = quota > 0 ? quotaFiles.map((file) => [file, Math.max(minCpuQuota, quota)] as const) : [];
-  const memory = isLimit(bytes) ? memoryFiles.map((file) => [file, bytes] as const) : [];
-  return [['pids.max', Number.isFinite(maxPids) ? maxPids : 'max'], ...memory, ...cpu];
+  const resources = config.linux?.resources ?? {};
+  const { memory_limit_in_bytes: bytes = 0 } = resources;
+  const withOverhead = { memory_limit_in_bytes: bytes > 0 ? bytes + overheadBytes : 0 };
+  return [
+    ['pids.max', Number.isFinite(maxPids) ? maxPids : 'max'],
+    ...podLevelLimits(sharesLimits(config) ? resources : withOverhead),
+  ];
+}
+
+/** Returns the settings for exactly the given memory limit, CPU limit and CPU weight. */
+export function podLevelLimits(resources: LinuxContainerResources): Limits {
+  const { memory_limit_in_bytes: bytes = 0, cpu_quota: quota = 0, cpu_shares: asked = 0 } = resources;
+  const shares = Math.min(asked, maxCpuShares);
+  return [
+    ...(bytes > 0 && isLimit(bytes) ? memoryFiles.map((file) => [file, bytes] as const) : []),
+    ...(quota > 0 ? quotaFiles.map((file) => [file, Math.max(minCpuQuota, quota)] as const) : []),
+    ...(shares > 0
+      ? ([
+          ['cpu.shares', shares],
+          ['cpu.weight', weightOf(shares)],
+        ] as const)
+      : []),
+  ];
+}
+
+/** Converts cgroup v1 CPU shares (2 to 262144) to a cgroup v2 CPU weight (1 to 10000). */
+export function weightOf(shares: number): number {
+  return 1 + Math.floor(((shares - 2) * (maxCpuWeight - 1)) / (maxCpuShares - 2));
 }
 
 type Sandbox = Pick<PodSandboxConfig, 'annotations'>;
@@ -66,9 +89,10 @@ export function limitableResources(controllers: readonly string[]): readonly str
 /**
  * Returns the pod's cgroup settings after one of its containers has started or been resized. The pod's CPU weight is
  * the sum of its containers' weights, because weights apply only among sibling cgroups. Its memory limit is raised to
- * cover the containers' limits, unless the pod has pod-level limits.
+ * cover the containers' limits. A pod with pod-level resources keeps its settings.
  */
 export function fittedLimits(pod: Cgroup, sandbox?: Sandbox): Limits {
+  if (sandbox && sharesLimits(sandbox)) return [];
   const containers = childCgroupNames(pod).map((name) => childCgroup(pod, name));
   const sumOf = (file: string): number =>
     containers
@@ -78,7 +102,6 @@ export function fittedLimits(pod: Cgroup, sandbox?: Sandbox): Limits {
   const weights = Object.entries({ 'cpu.shares': maxCpuShares, 'cpu.weight': maxCpuWeight })
     .map(([file, max]) => [file, Math.min(max, sumOf(file))] as const)
     .filter(([, weight]) => weight > 0);
-  if (sandbox && sharesLimits(sandbox)) return weights;
   const memory = memoryFiles
     .map((file) => [file, sumOf(file) + overheadBytes] as const)
     .filter(([file, bytes]) => bytes > Number(readCgroupFile(pod, file) || Infinity));

@@ -215,3 +215,15 @@ t.test(
     }
   },
 );
+
+t.test('a pod with pod-level resources gets exactly those, whatever its containers have', async (t) => {
+  const resources = { memory_limit_in_bytes: 100, cpu_quota: 5000, cpu_shares: 2 };
+  const config = podConfig({ annotations: { 'flotilla.pod.shares-limits': 'true' }, linux: { resources } });
+  t.has(Object.fromEntries(podLimits(config, 1)), {
+    'memory.max': 100,
+    'cpu.max': 5000,
+    'cpu.shares': 2,
+    'cpu.weight': 1,
+  });
+  t.strictSame(fittedLimits(plainCgroup(directoryWith(t, { 'a/cpu.weight': '10' })), config), []);
+});

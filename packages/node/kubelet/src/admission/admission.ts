@@ -43,6 +43,8 @@ export interface PodAdmissionOptions {
   readonly client: ApiClient;
   readonly node: NodeDescription;
   readonly allowedUnsafeSysctls: readonly string[];
+  /** The resources for which the runtime can enforce a limit that a pod's containers share. Default: none. */
+  readonly podLimits?: readonly string[] | undefined;
   currentNode(): Node | undefined;
   /** Returns all pods that are bound to the node. */
   pods(): readonly Pod[];
@@ -82,7 +84,7 @@ export function createPodAdmission(options: PodAdmissionOptions): PodAdmission {
       admitted = new Set(holders.map((one) => podIdentityOf(one).uid));
       return rejection;
     },
-    admitResize: (pod) => resizeRejectionOf({ pod, others: othersOf(pod), allocatable }),
+    admitResize: (pod) => resizeRejectionOf({ pod, others: othersOf(pod), allocatable }, options),
   };
 }
 
@@ -171,10 +173,13 @@ function fitRejectionOf(question: FitCheck): PodFailure | undefined {
   return wasAdmitted(question.pod) ? undefined : fitRejection(question);
 }
 
-function resizeRejectionOf(question: FitCheck): PodFailure | undefined {
-  const [shared] = sharedLimits(question.pod);
+function resizeRejectionOf(question: FitCheck, { podLimits = [] }: PodAdmissionOptions): PodFailure | undefined {
+  const shared = sharedLimits(question.pod).find((name) => !podLimits.includes(name));
   if (shared !== undefined)
-    return { reason: 'Infeasible', message: `Cannot resize a pod whose containers share a pod-level ${shared} limit` };
+    return {
+      reason: 'Infeasible',
+      message: `Containers can't share a pod-level ${shared} limit on a node without cgroups`,
+    };
   const shortage = findResourceShortage('cpu', question) ?? findResourceShortage('memory', question);
   return shortage && { reason: shortage.isTooLarge ? 'Infeasible' : 'Deferred', message: shortage.rejection.message };
 }

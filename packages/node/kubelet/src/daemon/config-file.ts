@@ -17,6 +17,7 @@ const flagsOfFields: ReadonlyMap<string, keyof typeof kubeletOptions> = new Map(
   ['clusterDNS', 'cluster-dns'],
   ['clusterDomain', 'cluster-domain'],
   ['containerRuntimeEndpoint', 'container-runtime-endpoint'],
+  ['enableSystemLogHandler', 'enable-system-log-handler'],
   ['evictionHard', 'eviction-hard'],
   ['evictionMaxPodGracePeriod', 'eviction-max-pod-grace-period'],
   ['evictionMinimumReclaim', 'eviction-minimum-reclaim'],

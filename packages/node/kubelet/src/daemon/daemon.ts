@@ -211,6 +211,8 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
     dataDirectory: flags['root-dir'],
     logDirectory: flags['node-log-dir'],
     runtime,
+    // The nodes of a local cluster share a machine, but each has a network of its own, and so a host name of its own.
+    hostname: flags['sandbox-namespaces'] === undefined ? undefined : flags['hostname-override'],
     runtimeAdvice: flags['runtime-advice'],
     client,
     nodeAddress,
@@ -232,6 +234,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
       port: flags.port,
       tls: { ...tls, ...node.keptServing },
       authorizationMode: flags['authorization-mode'] === 'AlwaysAllow' ? 'AlwaysAllow' : 'Webhook',
+      servesNodeLogs: flags['enable-system-log-handler'],
       anonymousAuth: flags['anonymous-auth'],
       report: reporter.report,
     },

@@ -25,6 +25,8 @@ export interface NodeDescription {
 
 export interface NodeSettings {
   readonly nodeName: string;
+  /** Default: the machine's host name. */
+  readonly hostname?: string | undefined;
   readonly labels: Readonly<Record<string, string>>;
   readonly hostAddresses: readonly string[];
   readonly maxPods: number;
@@ -43,7 +45,7 @@ export async function describeNode(runtime: RuntimeService, settings: NodeSettin
   const advice = runtimeAdvice === undefined ? '' : ` (${runtimeAdvice})`;
   return {
     nodeName,
-    hostname: hostname().toLowerCase(),
+    hostname: settings.hostname ?? hostname().toLowerCase(),
     labels: {
       'kubernetes.io/hostname': nodeName,
       'kubernetes.io/os': nodeOperatingSystem,

@@ -216,6 +216,13 @@ async function create(options: NodeStatusOptions, signal: AbortSignal): Promise<
   }
 }
 
+/** Kubernetes' scheduler and API server let a pod use these features only on a node that lists them, in this order. */
+const declaredFeatures = [
+  'InPlacePodLevelResourcesVerticalScaling',
+  'InPlacePodVerticalScalingInitContainers',
+  'RestartAllContainersOnContainerExits',
+];
+
 function fixedStatusOf({ node, devices, kubeletPort }: NodeStatusOptions): NodeStatus {
   const { nodeName, hostAddresses, nodeInfo } = node;
   const counts = devices.counts();
@@ -225,7 +232,8 @@ function fixedStatusOf({ node, devices, kubeletPort }: NodeStatusOptions): NodeS
     ...hostAddresses.map((address) => ({ type: 'InternalIP', address })),
     { type: 'Hostname', address: nodeName },
   ];
-  return { capacity, allocatable, addresses, daemonEndpoints: { kubeletEndpoint: { Port: kubeletPort } }, nodeInfo };
+  const daemonEndpoints = { kubeletEndpoint: { Port: kubeletPort } };
+  return { capacity, allocatable, addresses, daemonEndpoints, nodeInfo, declaredFeatures };
 }
 
 /**

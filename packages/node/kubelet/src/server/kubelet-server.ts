@@ -27,6 +27,7 @@ import type { Usage } from '../stats/usage.ts';
 import type { Access } from './access.ts';
 import { HttpProblem } from './http-problem.ts';
 import { type LogRoute, serveLog } from './log-route.ts';
+import { serveNodeLog } from './node-log-route.ts';
 import { answerUpgrade, refuseUpgrade, type Upgrade } from './upgrades.ts';
 import { type VolumeService, serveVolumes } from './volume-routes.ts';
 
@@ -44,6 +45,8 @@ export interface KubeletServerOptions {
   pods(): readonly Pod[];
   readonly replicas?: LogRoute['replicas'];
   readonly nodeName: string;
+  /** The directory that acts as the node's /var/log. Default: `/logs/` is not served. */
+  readonly logDirectory?: string | undefined;
   readonly usage: Usage;
   readonly volumes: VolumeService;
   readonly stats: StatsService;
@@ -208,7 +211,10 @@ async function route(options: KubeletServerOptions, request: IncomingMessage, re
     response.writeHead(200, { 'Content-Type': type }).end(text);
     return;
   }
-  const [root, namespace, pod, container, more] = url.pathname.slice(1).split('/').map(decode);
+  const [root, ...segments] = url.pathname.slice(1).split('/').map(decode);
+  if (root === 'logs' && options.logDirectory !== undefined)
+    return serveNodeLog(options.logDirectory, { segments, query: url.searchParams, response });
+  const [namespace, pod, container, more] = segments;
   if (root !== 'containerLogs' || !namespace || !pod || !container || more !== undefined) {
     throw new HttpProblem(404, '404 page not found');
   }

@@ -2,7 +2,7 @@
  * Defines the metrics of the kubelet itself (`/metrics`) and of its probes (`/metrics/probes`), with the same names as
  * in Kubernetes.
  */
-import { type VolumeStats, gitVersion } from '@flotilla/api';
+import { type ContainerStatus, type PodStatus, type VolumeStats, gitVersion } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import {
   type Metric,
@@ -43,6 +43,7 @@ export function kubeletMetrics(metrics: Metrics, { nodeName, runtime, clock }: K
   return {
     volumes: createVolumeMetrics(metrics, clock),
     timeRelist: relistTimer(metrics, clock),
+    countTerminations: terminationCounter(metrics),
     podSyncs: metrics.histogram({
       name: 'kubelet_pod_worker_duration_seconds',
       help: 'Duration of the sync of one pod in seconds',
@@ -61,6 +62,30 @@ export function kubeletMetrics(metrics: Metrics, { nodeName, runtime, clock }: K
       help: 'Pods evicted under node pressure, by signal',
       labels: ['eviction_signal'],
     }),
+  };
+}
+
+const statusLists = {
+  container: 'containerStatuses',
+  init_container: 'initContainerStatuses',
+  ephemeral_container: 'ephemeralContainerStatuses',
+} as const;
+
+/** Returns a function that counts the container exits that a pod's new status shows, and its previous one did not. */
+function terminationCounter(metrics: Metrics) {
+  const counter = metrics.counter({
+    name: 'kubelet_terminated_containers_total',
+    help: 'Cumulative number of container exits',
+    labels: ['container_type', 'exit_code', 'reason'],
+  });
+  const exitsOf = (statuses: readonly ContainerStatus[] = []) =>
+    statuses.flatMap(({ state, lastState }) => [lastState?.terminated ?? [], state?.terminated ?? []].flat());
+  return (before: PodStatus, after: PodStatus): void => {
+    for (const [type, list] of Object.entries(statusLists)) {
+      const known = new Set(exitsOf(before[list]).map(({ containerID }) => containerID));
+      const exits = exitsOf(after[list]).filter(({ containerID }) => !known.has(containerID));
+      for (const { exitCode, reason = '' } of exits) counter.with(type, String(exitCode), reason).add();
+    }
   };
 }
 

@@ -10,6 +10,7 @@ const containerOperations: Operations<RuntimeService> = {
   version: 'version',
   status: 'status',
   runPodSandbox: 'run_podsandbox',
+  updatePodSandboxResources: 'update_podsandbox_resources',
   stopPodSandbox: 'stop_podsandbox',
   removePodSandbox: 'remove_podsandbox',
   podSandboxStatus: 'podsandbox_status',

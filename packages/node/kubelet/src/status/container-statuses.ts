@@ -9,6 +9,7 @@ import {
   type Pod,
   type ResourceRequirements,
 } from '@flotilla/api';
+import { withoutPodLimits } from '../pod/pod-limits.ts';
 import { findContainerStatus, isSidecar } from '../pod/pod-spec.ts';
 import { containerAttempts, type ContainerView, type PodView } from '../pod/pod-view.ts';
 import { currentRound } from '../pod/restart-rounds.ts';
@@ -81,7 +82,7 @@ function containerStatus(container: Container, sources: StatusSources, kind: Con
       kind === 'init' && !isSidecar(container)
         ? state.terminated?.exitCode === 0
         : kind !== 'ephemeral' && running && sources.isReady(latest.id),
-    ...sizeOf(running ? sources.resourcesOf(latest) : (container.resources ?? {})),
+    ...sizeOf(running ? withoutPodLimits(sources.resourcesOf(latest), container, pod) : (container.resources ?? {})),
     state,
     lastState: before ? stateOf(before, runtimeName) : (knownBefore ?? {}),
   };

@@ -11,6 +11,7 @@ import {
   type Pod,
   type PodCondition,
   type PodStatus,
+  type ResourceRequirements,
   qosClassOf,
 } from '@flotilla/api';
 import { containerStatuses, type StatusSources, withoutWaiting } from './container-statuses.ts';
@@ -33,19 +34,21 @@ export interface PodProgress {
 
 export interface ResizeCondition {
   readonly type: 'PodResizePending' | 'PodResizeInProgress';
-  readonly reason: string;
-  readonly message: string;
+  readonly reason?: string;
+  readonly message?: string;
 }
 
 export interface PodStatusInput extends PodProgress, StatusSources {
   readonly hostAddresses: readonly string[];
   readonly nowMs: number;
   readonly resize: ResizeCondition | undefined;
+  /** The current requests and limits of the whole pod. */
+  readonly size?: ResourceRequirements | undefined;
   readonly pause?: PauseCondition | undefined;
 }
 
 export function computePodStatus(input: PodStatusInput): PodStatus {
-  const { pod, view, hostAddresses, nowMs } = input;
+  const { pod, view, hostAddresses, size, nowMs } = input;
   const old = pod.status ?? {};
   const isRunning = view.containers.some(({ state }) => state === 'CONTAINER_RUNNING');
   const current = {
@@ -72,6 +75,7 @@ export function computePodStatus(input: PodStatusInput): PodStatus {
     ...(podIPs[0] && { podIP: podIPs[0].ip, podIPs }),
     startTime: old.startTime ?? timestamp(nowMs),
     qosClass: old.qosClass ?? qosClassOf(pod.spec),
+    ...(size && !wasRejected && { resources: size, ...(size.requests && { allocatedResources: size.requests }) }),
     ...(init.length > 0 && !wasRejected && { initContainerStatuses: init }),
     ...(!wasRejected && { containerStatuses: main }),
     ...(ephemeral.length > 0 && { ephemeralContainerStatuses: ephemeral }),

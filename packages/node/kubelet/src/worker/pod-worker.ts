@@ -112,10 +112,13 @@ export class PodWorker {
   readonly #stopped = new AbortController();
   /** Aborted when the pod must terminate. After that, no container is started and no postStart hook is awaited. */
   readonly #unwanted = new AbortController();
+  /** The pod as its spec declares it, and the same pod with the pod-level limits filled into its containers. */
+  #declared: Pod;
   #pod: Pod;
   #desired: DesiredState = 'run';
   #state: PodState = { name: 'new' };
   #killRequest: KillRequest | undefined;
+  #reported: PodStatus | undefined;
   #hasSynced = false;
   #wasDeletedUnseen = false;
   /**
@@ -132,6 +135,7 @@ export class PodWorker {
   #nudge = new AbortController();
 
   constructor(pod: Pod, options: PodWorkerOptions) {
+    this.#declared = pod;
     this.#pod = pod;
     this.identity = podIdentityOf(pod);
     this.#options = options;
@@ -152,7 +156,8 @@ export class PodWorker {
 
   /** Updates the worker with the latest version of the pod from the API server. */
   update(pod: Pod): void {
-    this.#pod = withPodLimits(truncatePod(pod));
+    this.#declared = truncatePod(pod);
+    this.#pod = withPodLimits(this.#declared);
     this.#setDesired(pod.metadata.deletionTimestamp === undefined ? 'run' : 'remove');
   }
 
@@ -432,8 +437,10 @@ export class PodWorker {
     const { statuses, metrics, clock } = this.#options;
     const terminating = this.#state.name === 'terminating';
     const failure = this.#state.name === 'terminating' ? this.#state.failure : undefined;
-    const status = this.#parts.statusOf({ pod: statuses.newest(this.#pod), view, terminating, failure });
+    const status = this.#parts.statusOf({ pod: statuses.newest(this.#declared), view, terminating, failure });
     statuses.set(this.#pod, status);
+    metrics.countTerminations(this.#reported ?? this.#pod.status ?? {}, status);
+    this.#reported = status;
     if (status.phase !== 'Running' || this.#pendingSinceMs === undefined) return;
     metrics.podStarts.with().observe((clock.monotonicMs() - this.#pendingSinceMs) / 1000);
     this.#pendingSinceMs = undefined;

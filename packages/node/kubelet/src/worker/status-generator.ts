@@ -43,7 +43,8 @@ export function statusGenerator(options: StatusGeneratorOptions): (progress: Pod
       isReadinessPending: prober.isReadinessPending,
       isStarted: (id) => prober.healthOf(id).started,
       resourcesOf: resizer.resourcesOf,
-      resize: resizer.condition,
+      resize: progress.terminating ? undefined : resizer.conditionOf(pod, view),
+      size: resizer.size,
       pause: pause.conditionFor(view),
     });
   };

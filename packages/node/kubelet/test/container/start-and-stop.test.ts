@@ -444,7 +444,7 @@ t.test('a container that uses 50 bytes is resized in place, restarted, or left a
     return {
       restarts,
       updates: f.takeCalls(),
-      condition: resizer.condition,
+      condition: resizer.conditionOf(pod, viewOf(container)),
       resources: resizer.resourcesOf(container),
     };
   };
@@ -461,16 +461,16 @@ t.test('a container that uses 50 bytes is resized in place, restarted, or left a
     [{ to: memory(200) }, { condition: error(/it broke/), resources: memory(100) }, 'the runtime fails'],
     [{ to: memory(200) }, resized(200)],
     [{ to: memory(50) }, resized(50)],
-    [{ to: memory(49) }, { ...untouched, condition: error(/uses 50 bytes of memory, more than 49/) }],
+    [{ to: memory(49) }, { ...untouched, condition: error(/memory limit \(49\) below current usage \(50\)/) }],
     [
       { from: {}, to: memory(49) },
-      { updates: [], condition: error(/uses 50 bytes/) },
+      { updates: [], condition: error(/below current usage \(50\)/) },
     ],
     [
       { to: { ...memory(100), requests: { memory: '1' } } },
       { ...resized(100), resources: { requests: { memory: '1' } } },
     ],
-    [{ to: { requests: { cpu: '1' } } }, { ...untouched, restarts: 1 }],
+    [{ to: { requests: { cpu: '1' } } }, { ...untouched, restarts: 1, condition: { type: 'PodResizeInProgress' } }],
     [{ to: memory(100), rejection: {} }, untouched],
     [
       { to: memory(200), rejection: { reason: 'Deferred' } },

@@ -43,3 +43,11 @@ t.test(
     t.notMatch(text, /BEGIN/);
   },
 );
+
+t.test('the kubelet counts each exit of a container once, by its exit code', async (t) => {
+  const bench = await openKubelet(t);
+  await bench.createPod('job', { restartPolicy: 'Never', containers: [main(['sh', '-c', 'exit 139'])] });
+  await bench.podUntil('job', ({ status }) => status?.phase === 'Failed');
+  const counted = 'kubelet_terminated_containers_total{container_type="container",exit_code="139",reason="Error"} 1\n';
+  t.match((await bench.get('/metrics')).text, counted);
+});

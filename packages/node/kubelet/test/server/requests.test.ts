@@ -154,6 +154,24 @@ t.test('each document has its path, method and type', async (t) => {
   checkFields(t, f.takeCalls(), [call('record', 'healthz')], 'a health check counts in /metrics/slis');
 });
 
+t.test("the files of the node's /var/log are served, and nothing outside it", async (t) => {
+  const directory = t.testdir({
+    secret: 'secret',
+    log: { pods: { '<a>.log': 'text' }, outside: t.fixture('symlink', '../secret') },
+  });
+  const send = await serve(new Fixture(t), { logDirectory: `${directory}/log` });
+  await checkCases(t, send, [
+    ['GET /logs/', answer(200, /<a href="pods\/">pods\/<\/a>/)],
+    ['GET /logs/pods/', answer(200, /<a href="%3Ca%3E.log">&#60;a&#62;.log</)],
+    ['GET /logs/pods/%3Ca%3E.log', answer(200, 'text')],
+    ['GET /logs/missing', noPage],
+    ['GET /logs/outside', noPage],
+    ['GET /logs/..%2Fsecret', noPage],
+    ['GET /logs/?query=kubelet', answer(400, /can't query/)],
+  ]);
+  t.match(await (await serve(new Fixture(t), {}))('GET /logs/'), noPage, 'unless that is turned off');
+});
+
 const containers = ['EXITED', 'RUNNING', 'CREATED'].map((state, index) => ({
   id: state,
   state: `CONTAINER_${state}`,

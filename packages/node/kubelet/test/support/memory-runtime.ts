@@ -118,6 +118,7 @@ export function openMemoryRuntime({ clock, runMs, exitCode }: MemoryRuntimeOptio
     },
     stopContainer: async ({ container_id: id }) => end(id, 137),
     removeContainer: async ({ container_id: id }) => void containers.delete(id),
+    updatePodSandboxResources: async () => undefined,
     updateContainerResources: async () => undefined,
     listContainers: async ({ filter }) => ({
       containers: [...containers.values()]

@@ -101,6 +101,7 @@ async function startWorker(f: Fixture, sketch: PodSketch = {}, options: Sketch<P
       metrics: {
         podSyncs: histogram('sync seconds'),
         podStarts: histogram('start seconds'),
+        countTerminations: () => undefined,
         volumes: { forget: f.spy('forget volume metrics') },
       },
       createParts: (_, handle) => (state.handle = handle) && parts,

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { OperatingError, type Clock, type Logger, endAfter, unlessAborted } from '@flotilla/base';
 import type { ContainerConfig, Image, ImageService, RuntimeService } from '@flotilla/cri';
 import { StatusCode, isRpcError } from '@flotilla/wire';
-import { fittedLimits, podLimits } from '../pod-cgroup.ts';
+import { fittedLimits, podLevelLimits, podLimits } from '../pod-cgroup.ts';
 import { completeSpec, stopWithSignal } from './beyond-cri.ts';
 import { ContainerWatch } from './container-watch.ts';
 import { type CriClient, withRuntimeErrors, toRuntimeError, isNotFound, unlessGone } from './cri-client.ts';
@@ -99,7 +99,10 @@ function createQueries({ client: { runtime }, nodeAddress }: CriContainersOption
   };
 }
 
-type PodLifecycle = Pick<RuntimeService, 'runPodSandbox' | 'stopPodSandbox' | 'removePodSandbox'>;
+type PodLifecycle = Pick<
+  RuntimeService,
+  'runPodSandbox' | 'updatePodSandboxResources' | 'stopPodSandbox' | 'removePodSandbox'
+>;
 
 function createPodLifecycle({ client, cgroups, podMaxPids, queries, watch }: Context): PodLifecycle {
   const { runtime } = client;
@@ -134,6 +137,10 @@ function createPodLifecycle({ client, cgroups, podMaxPids, queries, watch }: Con
         await endAfter(error, [() => lifecycle.removePodSandbox(sandbox)]);
       }
       return sandbox;
+    },
+    async updatePodSandboxResources({ pod_sandbox_id, resources }) {
+      const { status } = await queries.podSandboxStatus({ pod_sandbox_id });
+      await cgroups.limit(status.metadata, podLevelLimits(resources));
     },
     stopPodSandbox: ({ pod_sandbox_id: id }) => endings.get(id) ?? end(id, () => tearDown(id)),
     async removePodSandbox({ pod_sandbox_id: id }) {

@@ -89,7 +89,9 @@ export const systemdDriver: CgroupDriver = {
   pathOf: (pod) => `/kubepods.slice/${sliceOf(pod)}`,
   nameOf: (containerId) => `cri-containerd-${containerId}.scope`,
   async limit(pod, limits) {
-    const properties = limits.map(toProperty);
+    // systemd converts CPUWeight for cgroup v1, and newer releases refuse CPUShares.
+    const hasWeight = limits.some(([file]) => file === 'cpu.weight');
+    const properties = limits.filter(([file]) => !(hasWeight && file === 'cpu.shares')).map(toProperty);
     if (properties.length > 0) await systemctl('set-property', '--runtime', sliceOf(pod), ...properties);
   },
   async remove(pod) {

@@ -15,7 +15,7 @@ import {
   sendSignal,
   writeCgroupFile,
 } from '@flotilla/linux';
-import { fittedLimits, maxCpuShares, maxCpuWeight, minCpuQuota, writeLimits } from '../pod-cgroup.ts';
+import { fittedLimits, maxCpuShares, minCpuQuota, weightOf, writeLimits } from '../pod-cgroup.ts';
 import type { Program } from './isolation.ts';
 
 export interface ContainerCgroup {
@@ -131,9 +131,4 @@ function limitsOf(resources: LinuxContainerResources) {
     period: period || 100_000,
     shares: shares >= 2 ? Math.min(shares, maxCpuShares) : undefined,
   };
-}
-
-/** Converts cgroup v1 CPU shares (2 to 262144) to a cgroup v2 CPU weight (1 to 10000). */
-function weightOf(shares: number): number {
-  return 1 + Math.floor(((shares - 2) * (maxCpuWeight - 1)) / (maxCpuShares - 2));
 }

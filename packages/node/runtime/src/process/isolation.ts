@@ -3,7 +3,7 @@
  * host (`machine.ts`) or in Linux namespaces (`../sandbox/`). Records, logs, events and the lifecycle are the same for
  * both, and are implemented in this folder.
  */
-import type { ContainerConfig, PodSandboxConfig } from '@flotilla/cri';
+import type { ContainerConfig, LinuxContainerResources, PodSandboxConfig } from '@flotilla/cri';
 import { type ProcessIdentity, listDescendants, mountNamespacePeers } from '@flotilla/linux';
 import type { ContainerCgroup } from './container-cgroup.ts';
 import type { ContainerRecord, SandboxRecord } from './container-record.ts';
@@ -20,6 +20,8 @@ export interface Isolation {
   /** Reserves the IP of a sandbox that an earlier runtime created. */
   holdPod(pod: SandboxRecord): void;
   closePod(pod: SandboxRecord): Promise<void>;
+  /** Changes the limits that a pod's containers share. The method is absent if pods have no cgroup. */
+  resizePod?(id: string, resources: LinuxContainerResources): Promise<void>;
   /**
    * Cleans up a sandbox that an earlier runtime was creating or removing when it was killed. An implementation omits
    * this method if it cannot leave anything behind.

@@ -133,7 +133,7 @@ export class ProcessContainers implements RuntimeService {
       const message = `no runtime for "${handler}" is configured: this node has "${isolation.name}"`;
       throw new OperatingError('RUNTIME_HANDLER_UNKNOWN', message);
     }
-    const id = drawId();
+    const id = drawSandboxId(config.metadata);
     // The directory is created before the sandbox's record is saved, so that the next runtime can detect and clean up a
     // sandbox whose creation was interrupted.
     const directory = this.#sandboxStore.directoryOf(id);
@@ -238,6 +238,10 @@ export class ProcessContainers implements RuntimeService {
   // eslint-disable-next-line typescript/require-await -- errors of the body must reject, not throw
   async updateContainerResources(request: { readonly container_id: string; readonly linux: LinuxContainerResources }) {
     this.#container(request.container_id).limit(request.linux);
+  }
+
+  async updatePodSandboxResources(request: Parameters<RuntimeService['updatePodSandboxResources']>[0]) {
+    await this.#options.isolation.resizePod?.(this.#sandbox(request.pod_sandbox_id).record.id, request.resources);
   }
 
   async removeContainer({ container_id: id }: { readonly container_id: string }) {
@@ -503,6 +507,11 @@ function readOrDrawId(path: string): string {
   const id = known?.id ?? drawId();
   writeJson(path, { id });
   return id;
+}
+
+/** The ID names the pod's cgroup, which tools find by the pod's UID, as in Kubernetes. */
+function drawSandboxId({ uid }: PodSandboxMetadata): string {
+  return /^[\da-f-]{1,36}$/.test(uid) ? `pod${uid}-${drawId(4)}` : drawId();
 }
 
 function drawId(bytes = 16): string {

@@ -18,7 +18,7 @@ import {
 } from '@flotilla/linux';
 import type { Images } from '@flotilla/oci';
 import { type ClusterNamespaces, enterNamespaces, enterUser, podNetwork } from '../namespaces/cluster-namespaces.ts';
-import { type CgroupTimer, podLimits, writeLimits } from '../pod-cgroup.ts';
+import { type CgroupTimer, podLevelLimits, podLimits, writeLimits } from '../pod-cgroup.ts';
 import { containerCgroup } from '../process/container-cgroup.ts';
 import type { SandboxRecord } from '../process/container-record.ts';
 import type { ContainerContext, Isolation } from '../process/isolation.ts';
@@ -133,7 +133,7 @@ function checkIds(config: ContainerConfig, { users, keepId }: IsolationOptions):
   throw new OperatingError('INVALID_CONTAINER', message);
 }
 
-type PodIsolation = Pick<Isolation, 'epoch' | 'openPod' | 'holdPod' | 'closePod' | 'sweepPod'>;
+type PodIsolation = Pick<Isolation, 'epoch' | 'openPod' | 'holdPod' | 'resizePod' | 'closePod' | 'sweepPod'>;
 
 /**
  * Returns the `Isolation` methods that create and remove the cgroup and the namespaces that a pod's containers share.
@@ -180,6 +180,7 @@ function isolatePods(options: IsolationOptions): PodIsolation {
     holdPod({ address, ownAddress }) {
       if (ownAddress) links.hold(address);
     },
+    resizePod: (id, resources) => timeCgroup('update', () => writeLimits(podCgroup(id), podLevelLimits(resources))),
     async closePod({ id, address, ownAddress, epoch: openedIn, config }) {
       await timeCgroup('destroy', () => removeCgroup(podCgroup(id)));
       if (openedIn === epoch) for (const { close } of sharedBy(config)) await close(namespaces, id);

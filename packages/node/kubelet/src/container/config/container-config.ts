@@ -11,7 +11,7 @@ import {
   type UserNamespaceOption,
   sharedLimitsAnnotation,
 } from '@flotilla/cri';
-import { sharedLimits } from '../../pod/pod-limits.ts';
+import { hasPodLevelResources } from '../../pod/pod-limits.ts';
 import { allContainers, expandVariables, graceSecondsAnnotation, graceSecondsOf } from '../../pod/pod-spec.ts';
 import { execBudget } from '../../pod/size-budget.ts';
 import { normalizeSysctl } from './sysctls.ts';
@@ -47,7 +47,7 @@ export function sandboxConfig({ pod, attempt, hostname, logDirectory, dns, users
     annotations: {
       ...pod.metadata.annotations,
       [graceSecondsAnnotation]: String(graceSecondsOf(pod)),
-      ...(sharedLimits(pod).includes('memory') && { [sharedLimitsAnnotation]: 'true' }),
+      ...(hasPodLevelResources(pod) && { [sharedLimitsAnnotation]: 'true' }),
     },
     linux: {
       security_context: {

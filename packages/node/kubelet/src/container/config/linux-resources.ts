@@ -2,6 +2,7 @@
 import {
   type Container,
   type Pod,
+  type PodSpec,
   type ResourceList,
   type ResourceRequirements,
   batchResources,
@@ -12,7 +13,7 @@ import {
   quantityUnits,
 } from '@flotilla/api';
 import type { LinuxContainerResources } from '@flotilla/cri';
-import { sharedLimits } from '../../pod/pod-limits.ts';
+import { hasPodLevelResources, podSize } from '../../pod/pod-limits.ts';
 
 /** The CFS period in microseconds, the same as in Kubernetes. */
 const cpuPeriod = 100_000;
@@ -42,13 +43,9 @@ export function linuxResources({ limits = {}, requests = {} }: ResourceRequireme
   };
 }
 
-/**
- * Returns the pod-level cgroup settings: the memory limit, and the CPU limit if the containers share a pod-level one.
- */
+/** Returns the settings of a pod's cgroup. Without pod-level resources, that is only the memory limit. */
 export function podLinuxResources(pod: Pod): LinuxContainerResources {
-  const limits = sharedLimits(pod).includes('cpu') ? { ...pod.spec.resources?.limits } : {};
-  const { cpu_quota: quota } = linuxResources({ limits });
-  return { ...podMemoryLimit(pod), ...(quota !== undefined && { cpu_period: cpuPeriod, cpu_quota: quota }) };
+  return hasPodLevelResources(pod) ? linuxResources(podSize(pod)) : podMemoryLimit(pod);
 }
 
 /** Returns the pod-level memory limit. A pod has such a limit only if each of its containers has a memory limit. */
@@ -85,10 +82,18 @@ export function computeOomScoreAdjustment({ spec }: Pod, container: Container, m
     ({ name, restartPolicy }) => name === container.name && restartPolicy === 'Always',
   );
   const minBytes = isSidecar === true ? Math.min(...spec.containers.map(requestedBytes)) : 0;
-  const share = Math.floor((1000 * Math.max(minBytes, requestedBytes(container))) / machineMemoryBytes);
+  const bytes = Math.max(minBytes, requestedBytes(container)) + spareBytesPerContainer(spec);
+  const share = Math.floor((1000 * bytes) / machineMemoryBytes);
   return Math.min(bestEffort - 1, Math.max(1000 + guaranteed, 1000 - share));
 }
 
-function requestedBytes({ resources }: Container): number {
+/** Divides the part of the pod-level memory request that no container has asked for among the containers. */
+function spareBytesPerContainer(spec: PodSpec): number {
+  const { containers, initContainers = [] } = spec;
+  const claimed = quantityUnits(podResources({ containers, initContainers }, 'requests')['memory'] ?? '0');
+  return Math.floor(Math.max(0, requestedBytes(spec) - claimed) / (containers.length + initContainers.length));
+}
+
+function requestedBytes({ resources }: Container | PodSpec): number {
   return quantityUnits(resources?.requests?.['memory'] ?? '0');
 }

@@ -1,0 +1,86 @@
+/** Tests the resizing of a pod that has pod-level resources. */
+import type { ResourceList } from '@flotilla/api';
+import t from 'tap';
+import { computeOomScoreAdjustment } from '../../dist/container/config/linux-resources.js';
+import { createResizer } from '../../dist/container/resizer.js';
+import { withPodLimits, withoutPodLimits } from '../../dist/pod/pod-limits.js';
+import { call, checkFields } from '../support/expectations.ts';
+import { type PodSketch, containerWith, fake, podWith, running, viewOf } from '../support/fakes.ts';
+import { Fixture } from '../support/fixture.ts';
+
+const limitedTo = (limits: ResourceList, more: PodSketch = {}) =>
+  withPodLimits(podWith({ resources: { limits }, ...more }));
+const before = { cpu: '200m', memory: '100' };
+const view = viewOf(running('main', { createdFrom: { image: '', resources: { limits: before } } }));
+
+function openResizer(f: Fixture, firstSeen = limitedTo(before)) {
+  const stats = { listContainerStats: () => ({ stats: [{ memory: { working_set_bytes: { value: 50 } } }] }) };
+  const runtime = { updateContainerResources: f.spy('container'), updatePodSandboxResources: f.spy('pod') };
+  return createResizer(firstSeen, fake({ stats, runtime, rejectionOf: () => undefined }));
+}
+
+t.test("a pod's cgroup grows before its containers, and shrinks after them", async (t) => {
+  const f = new Fixture(t);
+  const resizer = openResizer(f);
+  const limits = { cpu: '100m', memory: '200' };
+  t.match(
+    resizer.conditionOf(limitedTo(limits), view),
+    { type: 'PodResizeInProgress' },
+    'the status does not run ahead',
+  );
+  await resizer.run(limitedTo(limits), view);
+  checkFields(t, f.takeCalls(), [
+    call('pod', { resources: { cpu_quota: 20_000, memory_limit_in_bytes: 200 } }),
+    call('container', { linux: { cpu_quota: 10_000, memory_limit_in_bytes: 200 } }),
+    call('pod', { resources: { cpu_quota: 10_000, memory_limit_in_bytes: 200, cpu_shares: 102 } }),
+  ]);
+  t.strictSame([resizer.size, resizer.conditionOf(limitedTo(limits), view)], [{ limits }, undefined]);
+  await resizer.run(limitedTo(limits), view);
+  t.strictSame(f.takeCalls(), [], 'nothing is written twice');
+});
+
+t.test("a pod's memory limit is not lowered below its usage", async (t) => {
+  const f = new Fixture(t);
+  const resizer = openResizer(f);
+  const pod = limitedTo({ ...before, memory: '49' });
+  await resizer.run(pod, view);
+  t.match(resizer.conditionOf(pod, view), {
+    reason: 'Error',
+    message: /pod memory limit \(49\) below current usage \(50\)/,
+  });
+  t.strictSame([resizer.size, f.takeCalls()], [{ limits: before }, []]);
+});
+
+const resizePolicy = [{ resourceName: 'cpu', restartPolicy: 'RestartContainer' }];
+
+t.test('a resize is in progress while a container restarts for it', async (t) => {
+  const resizer = openResizer(new Fixture(t));
+  const pod = limitedTo({ ...before, cpu: '100m' }, { main: { resizePolicy } });
+  const restarts = await resizer.run(pod, view);
+  t.strictSame(
+    [restarts.length, resizer.conditionOf(pod, view), resizer.size],
+    [1, { type: 'PodResizeInProgress' }, { limits: before }],
+  );
+});
+
+t.test('a new kubelet restarts no container for a limit that only the status of its pod shows', async (t) => {
+  const containerStatuses = [{ containerID: 'cri://main-0', state: { running: {} }, resources: {} }];
+  const pod = limitedTo(before, {
+    main: { resizePolicy },
+    status: { resources: { limits: before }, containerStatuses },
+  });
+  t.strictSame(await openResizer(new Fixture(t), pod).run(pod, view), []);
+});
+
+t.test("a container's status leaves out the limits that it has from its pod", async (t) => {
+  const { pod, container } = containerWith({
+    resources: { limits: before },
+    main: { resources: { limits: { cpu: '1' } } },
+  });
+  t.strictSame(withoutPodLimits({ limits: before }, container, pod), { limits: { cpu: '200m' } });
+});
+
+t.test("a pod-level memory request protects the pod's containers from the OOM killer", async (t) => {
+  const { pod, container } = containerWith({ resources: { requests: { memory: '100' } } });
+  t.equal(computeOomScoreAdjustment(pod, container, 1000), 900);
+});
