@@ -309,10 +309,6 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'a local cluster with the keepPods setting is upgraded without restarting any pod',
         'a local cluster of format 0 with three store members is upgraded without a loss',
       ],
-      'official-list/scenarios.long.test.ts': [
-        'Flotilla passes the conformance scenarios',
-        'the real Kubernetes passes the conformance scenarios',
-      ],
       'swap/swap.long.test.ts': [
         "a cluster that mixes Flotilla and upstream components accepts a new ServiceCIDR, and garbage-collects a deleted Deployment's pods",
         'all-real',
