@@ -14,7 +14,7 @@ import {
   startControlPlane,
 } from '../../support/control-plane/control-plane.ts';
 import { kubeadmConfig, podCidr } from '../../support/control-plane/kubeadm-files.ts';
-import { type Worker, joinWorker } from '../../support/control-plane/worker.ts';
+import { type Worker, type WorkerOptions, joinWorker } from '../../support/control-plane/worker.ts';
 import type { Teardown } from '../../support/cluster.ts';
 import type { Daemon } from '../../support/hosts/commands.ts';
 import { kubernetesProgram } from '../../support/programs.ts';
@@ -61,7 +61,11 @@ export function componentFlags(part: Part, maker: Maker): readonly string[] {
 /** The test or benchmark that owns a cluster. The cluster is stopped when its owner ends. */
 type Owner = Teardown & Pick<Test, 'name' | 'passing'>;
 
-export async function startMixedCluster(t: Owner, cell: Cell): Promise<MixedCluster> {
+export async function startMixedCluster(
+  t: Owner,
+  cell: Cell,
+  ofWorker: Pick<WorkerOptions, 'flags' | 'addHost'> = {},
+): Promise<MixedCluster> {
   const plane = await startControlPlane(t, { store: cell.store });
   const { hosts, host, api } = plane;
   const start = (part: Part): Promise<Daemon> => plane.start(part, cell[part], componentFlags(part, cell[part]));
@@ -80,7 +84,7 @@ export async function startMixedCluster(t: Owner, cell: Cell): Promise<MixedClus
   );
   const joinCommand = await sh('kubeadm token create --print-join-command');
   await Promise.all([start('controllers'), start('scheduler'), hosts.busyboxArchive()]);
-  const worker = await joinWorker({ hosts, api, joinCommand, name: workerName, kubelet: cell.kubelet });
+  const worker = await joinWorker({ hosts, api, joinCommand, name: workerName, kubelet: cell.kubelet, ...ofWorker });
   await host.sh('ip route add "$1" via "$2"', podCidr, worker.host.address);
 
   const cluster: MixedCluster = { cell, plane, worker, network: {}, sh };

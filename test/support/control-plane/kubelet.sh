@@ -22,6 +22,6 @@ done
 # The extra flags adapt the kubelet to a test host, which has no systemd and shares its kernel and root file system with
 # the real machine.
 exec "$kubelet" $flags \
-  --cgroup-driver=cgroupfs --cgroups-per-qos=false --enforce-node-allocatable=none --fail-swap-on=false \
+  --cgroup-driver=cgroupfs --cgroups-per-qos=false --enforce-node-allocatable=none --fail-swap-on=false --fail-cgroupv1=false \
   --oom-score-adj="$(cat /proc/self/oom_score_adj)" --volume-plugin-dir=/var/lib/kubelet/flex \
   --image-gc-high-threshold=100 --eviction-hard='memory.available<1Mi' "$@"

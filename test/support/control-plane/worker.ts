@@ -19,6 +19,10 @@ export interface WorkerOptions {
   readonly joinCommand: string;
   readonly name: string;
   readonly kubelet: Maker;
+  /** Flags that override the kubelet's others. Default: none. */
+  readonly flags?: readonly string[];
+  /** Adds the host, and starts containerd on it. Default: containerd has only the BusyBox image. */
+  readonly addHost?: (hosts: Hosts, name: string) => Promise<Host>;
 }
 
 export interface Worker {
@@ -45,10 +49,16 @@ export async function writeCniConfig(host: Host, podCidr: string): Promise<void>
   await host.sh('mkdir -p /etc/cni/net.d; echo "$1" >/etc/cni/net.d/10-pods.conflist', network);
 }
 
-export async function joinWorker({ hosts, api, joinCommand, name, kubelet: maker }: WorkerOptions): Promise<Worker> {
+async function addBusyboxHost(hosts: Hosts, name: string): Promise<Host> {
   const host = await hosts.add(name, { diskMegabytes: 16_384 });
   await hosts.startContainerd(host);
-  let kubelet = startKubelet(host, maker);
+  return host;
+}
+
+export async function joinWorker(options: WorkerOptions): Promise<Worker> {
+  const { hosts, api, joinCommand, name, kubelet: maker, flags, addHost = addBusyboxHost } = options;
+  const host = await addHost(hosts, name);
+  let kubelet = startKubelet(host, maker, flags);
   // Ignore kubeadm's preflight errors, because they concern the underlying machine: systemd, kernel modules and swap.
   const joining = host.sh(
     `${joinCommand.replace('kubeadm', '"$1"')} --ignore-preflight-errors=all`,
@@ -69,7 +79,7 @@ export async function joinWorker({ hosts, api, joinCommand, name, kubelet: maker
     async restart(meanwhile) {
       await kubelet.stop();
       await meanwhile();
-      kubelet = startKubelet(host, maker);
+      kubelet = startKubelet(host, maker, flags);
     },
   };
 }

@@ -4,7 +4,7 @@
  * unless it needs a new image.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type LayerEntry, packTar } from '@flotilla/oci/test/support/image-bench';
 import { addOnProgram, programPath, upstreamProgram } from '../../../support/programs.ts';
@@ -39,7 +39,7 @@ http { access_log /dev/stdout; server { listen 80; root /usr/share/nginx/html; }
  */
 function alpineCommands(debianRoot: string, applets: readonly string[]): Promise<Blob> {
   const isMissing = (name: string) =>
-    !['bin', 'sbin'].some((folder) => existsSync(join(debianRoot, 'usr', folder, name)));
+    !['bin', 'sbin'].some((folder) => readdirSync(join(debianRoot, 'usr', folder)).includes(name));
   return layer(
     program('usr/bin/busybox', '/usr/bin/busybox'),
     link('usr/bin/sh', 'bash'),

@@ -33,7 +33,8 @@ const [target, suite] = [choose('TARGET', targets), choose('SUITE', suites)];
 const processes = Number(PROCS || 8);
 if (!Number.isInteger(processes) || processes < 1) refuse('PROCS must be a positive whole number');
 const missing =
-  hostsMissing() || missingTools('docker-registry', 'etcd', ...(target === 'machines' ? ['containerd'] : []));
+  hostsMissing() ||
+  missingTools('docker-registry', 'etcd', ...(target === 'machines' || target === 'kubernetes' ? ['containerd'] : []));
 if (missing) refuse(missing);
 
 const directory = OUT ? resolve(OUT) : mkdtempSync(join(tmpdir(), 'flotilla-conformance-'));

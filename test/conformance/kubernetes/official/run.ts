@@ -2,7 +2,6 @@
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Teardown } from '../../../support/cluster.ts';
-import { openHosts } from '../../../support/hosts/hosts.ts';
 import { upstreamProgram } from '../../../support/programs.ts';
 import { type SuiteReport, type TestResult, readResults } from './results.ts';
 import { type Selection, selectionFlags } from './selection.ts';
@@ -24,16 +23,18 @@ function keepLogs({ host, daemons, logDirectory }: JudgedCluster, directory: str
 }
 
 export async function runOfficialTests(t: Teardown, options: RunOptions): Promise<readonly TestResult[]> {
-  const { target, processes, timeout, directory } = options;
+  const { target, suite, processes, timeout, directory } = options;
   const [log, report] = [join(directory, 'e2e.log'), join(directory, 'report.json')];
   const flags = selectionFlags(options);
   mkdirSync(directory, { recursive: true });
   rmSync(report, { force: true });
-  const cluster = await startTarget(await openHosts(t), target);
+  const cluster = await startTarget(t, { target, dualStack: suite === 'other' });
+  t.teardown(() => keepLogs(cluster, directory));
   options.onStarted?.(cluster);
   const ginkgo = [
     upstreamProgram('ginkgo'),
     '--no-color',
+    '-v',
     '--silence-skips',
     `--procs=${processes}`,
     `--timeout=${timeout}`,
@@ -51,7 +52,6 @@ export async function runOfficialTests(t: Teardown, options: RunOptions): Promis
   // Some tests take kubectl from the PATH. Without GOGC, kubectl spends a third of its CPU time collecting garbage.
   const script = 'log=$1 PATH=$2:$PATH; shift 2; cd; GOGC=400 exec "$@" >"$log" 2>&1';
   const { code } = await cluster.host.run(['sh', '-c', script, 'sh', log, upstreamProgram(''), ...ginkgo]);
-  keepLogs(cluster, directory);
   const results = (JSON.parse(readFileSync(report, 'utf8')) as SuiteReport[]).flatMap(readResults);
   if (code !== 0 && !results.some(({ state }) => state === 'failed'))
     throw new Error(`Ginkgo has exited with ${code}, but reports no failure. See ${log}`);

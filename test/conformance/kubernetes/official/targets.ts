@@ -2,20 +2,30 @@
  * Starts the cluster that Kubernetes' tests judge. Every target runs on test hosts, so it has no route to the outside,
  * and shares no port, image store or state with another run.
  */
-import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
+import { allReal } from '../../../differential/swap/cells.ts';
+import { listDaemons, startMixedCluster } from '../../../differential/swap/cluster.ts';
 import { stateDirectory } from '../../../e2e/machines/machines.ts';
-import { flotillaCommand } from '../../../support/cluster.ts';
+import { type Teardown, flotillaCommand } from '../../../support/cluster.ts';
+import { adminKubeconfig } from '../../../support/control-plane/control-plane.ts';
 import type { Daemon } from '../../../support/hosts/commands.ts';
 import type { Host } from '../../../support/hosts/host.ts';
-import type { Hosts } from '../../../support/hosts/hosts.ts';
+import { type Hosts, openHosts } from '../../../support/hosts/hosts.ts';
 import { internetAddress } from '../../../support/hosts/network.ts';
 import { buildImages, imageRegistry } from './images.ts';
 import { writeStorage } from './registry-storage.ts';
 
-export const targets = ['local', 'user', 'machines'] as const;
+/** `kubernetes` is the real one, with a single node. It shows whether a failure lies in the images or the machine. */
+export const targets = ['local', 'user', 'machines', 'kubernetes'] as const;
 export type Target = (typeof targets)[number];
+
+export interface ClusterChoice {
+  readonly target: Target;
+  /** Whether a local cluster has IPv6 too. */
+  readonly dualStack: boolean;
+}
 
 export interface JudgedCluster {
   /** The host on which the test program runs. */
@@ -78,13 +88,18 @@ const userLogin = `id=${user}
   done
   exec setpriv --reuid=$id --regid=$id --clear-groups "$@"`;
 
-async function startLocal(hosts: Hosts, command: string, target: 'local' | 'user'): Promise<JudgedCluster> {
+async function startLocal(hosts: Hosts, command: string, { target, dualStack }: ClusterChoice): Promise<JudgedCluster> {
   const host = await hosts.add('laptop', disk);
   const nodes = 2;
   writeOn(host, '/etc/registries.yaml', registries);
   const home = target === 'user' ? '/var/lib/user' : '/var/lib/root';
   const login = target === 'user' ? ['sh', '-ec', userLogin, 'sh'] : [];
   const flags = [`--nodes=${nodes}`, '--registries=/etc/registries.yaml', `--state-dir=${home}/clusters`];
+  if (dualStack) {
+    const single = readFileSync(join(dirname(command), '../../../cluster-configs/single.yaml'), 'utf8');
+    writeOn(host, '/etc/single.yaml', `${single}dualStack: true\n`);
+    flags.push('--config=/etc/single.yaml');
+  }
   const up = host.start([...login, 'env', `--chdir=${home}`, `HOME=${home}`, command, 'up', ...flags]);
   const state = `${home}/clusters/single`;
   await until(
@@ -132,9 +147,29 @@ async function startMachines(hosts: Hosts, command: string, pauseImage: string):
   return { host: server, kubeconfig: `${stateDirectory}/kubeconfig`, nodes: 3, daemons };
 }
 
-export async function startTarget(hosts: Hosts, target: Target): Promise<JudgedCluster> {
+async function startKubernetes(t: Teardown): Promise<JudgedCluster> {
+  const owner = {
+    teardown: (callback: () => Promise<void> | void) => t.teardown(callback),
+    name: 'kubernetes',
+    passing: () => true,
+  };
+  const cluster = await startMixedCluster(
+    owner,
+    { ...allReal, ingress: undefined },
+    {
+      flags: ['--cgroups-per-qos=true'],
+      addHost: async (hosts, name) => addMachine(hosts, name, await serveImages(hosts)),
+    },
+  );
+  const daemons = Object.fromEntries(listDaemons(cluster));
+  return { host: cluster.plane.host, kubeconfig: adminKubeconfig, nodes: 1, daemons };
+}
+
+export async function startTarget(t: Teardown, choice: ClusterChoice): Promise<JudgedCluster> {
+  if (choice.target === 'kubernetes') return startKubernetes(t);
+  const hosts = await openHosts(t);
   await hosts.outside.sh('chmod 755 "$1"', hosts.directory);
   const command = copyCommand(hosts.directory);
   const pauseImage = await serveImages(hosts);
-  return target === 'machines' ? startMachines(hosts, command, pauseImage) : startLocal(hosts, command, target);
+  return choice.target === 'machines' ? startMachines(hosts, command, pauseImage) : startLocal(hosts, command, choice);
 }
