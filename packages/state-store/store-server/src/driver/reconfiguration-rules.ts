@@ -8,11 +8,15 @@ import type { NodeId, RaftStatus } from '@flotilla/raft';
 import type { MemberRecord, StoreErrorCode } from '@flotilla/mvcc';
 import { etcdserverpb, toId } from '@flotilla/wire';
 import type { StoreSettings } from '../config/options.ts';
+import type { PeerTransport } from '../transport/transport.ts';
+import { encodeValue } from '../transport/frame.ts';
 import type { PeerList } from './peer-list.ts';
 import type { StateMachine } from './state-machine.ts';
 
 /** Milliseconds for which a member must have been continuously reachable to count as healthy. */
 const healthMs = 5000;
+/** Milliseconds in which a connected voter must answer before another voter is added or removed. */
+const answerMs = 2000;
 /** The fraction of the leader's log that a learner must have before it can be promoted. */
 const readyShare = 0.9;
 
@@ -20,6 +24,7 @@ export interface ReconfigurationRulesOptions {
   readonly settings: StoreSettings;
   readonly machine: StateMachine;
   readonly peerList: Pick<PeerList, 'aliveSinceMs'>;
+  readonly transport: Pick<PeerTransport, 'ask'>;
   readonly clock: Clock;
 }
 
@@ -30,7 +35,7 @@ export class ReconfigurationRules {
     this.#options = options;
   }
 
-  rejectedAdd({ isLearner }: { readonly isLearner: boolean }): StoreErrorCode | undefined {
+  async rejectedAdd({ isLearner }: { readonly isLearner: boolean }): Promise<StoreErrorCode | undefined> {
     if (!this.#isStrict || (isLearner && !this.#options.settings.checksLearnerAdds)) return undefined;
     const voters = this.#voters;
     const started = startedCount(voters);
@@ -40,11 +45,12 @@ export class ReconfigurationRules {
     if (!isLearner && !isSecond && started < majority(voters.size + 1)) return 'notEnoughStartedMembers';
     // The healthy voters must be a majority of the enlarged cluster. The new member counts as an unhealthy voter here,
     // even if it is a learner.
-    const isEnough = voters.size === 1 || this.#healthyCount(voters) >= majority(voters.size + 1);
+    const silent = isLearner ? [] : await this.#findSilent([...voters.keys()]);
+    const isEnough = voters.size === 1 || this.#healthyCount(voters, silent) >= majority(voters.size + 1);
     return isEnough ? undefined : 'unhealthy';
   }
 
-  rejectedRemoval(id: NodeId): StoreErrorCode | undefined {
+  async rejectedRemoval(id: NodeId): Promise<StoreErrorCode | undefined> {
     const { machine, peerList, settings } = this.#options;
     if (!this.#isStrict || machine.store.membership.members.get(id)?.isLearner === true) return undefined;
     const voters = this.#voters;
@@ -52,7 +58,21 @@ export class ReconfigurationRules {
     if (startedCount(rest) < majority(rest.size)) return 'notEnoughStartedMembers';
     // Removing an unreachable member is allowed, because it does not reduce the number of healthy voters.
     if (id !== settings.membership.self.id && peerList.aliveSinceMs(id) === undefined) return undefined;
-    return this.#healthyCount(voters) - 1 < 1 + Math.floor((voters.size - 1) / 2) ? 'unhealthy' : undefined;
+    const silent = await this.#findSilent([...rest.keys()]);
+    return this.#healthyCount(voters, silent) - 1 < majority(voters.size - 1) ? 'unhealthy' : undefined;
+  }
+
+  /** The link to a voter that has lost power stays connected for up to 20 s, so a healthy voter must also answer. */
+  async #findSilent(ids: readonly NodeId[]): Promise<readonly NodeId[]> {
+    const { settings, peerList, transport, clock } = this.#options;
+    const asked = ids.filter((id) => id !== settings.membership.self.id && peerList.aliveSinceMs(id) !== undefined);
+    const timeout = new AbortController();
+    const timer = clock.after(answerMs, () => timeout.abort());
+    // Members of every version answer this question, and it changes nothing.
+    const ask = async (id: NodeId) => await transport.ask(id, encodeValue({ kind: 'isRemoved' }), timeout.signal);
+    const answers = await Promise.allSettled(asked.map(ask));
+    timer.cancel();
+    return asked.filter((_, index) => answers[index]?.status === 'rejected');
   }
 
   /**
@@ -79,12 +99,12 @@ export class ReconfigurationRules {
     return new Map([...members].filter(([, { isLearner }]) => !isLearner));
   }
 
-  #healthyCount(voters: ReadonlyMap<NodeId, MemberRecord>): number {
+  #healthyCount(voters: ReadonlyMap<NodeId, MemberRecord>, silent: readonly NodeId[]): number {
     const { settings, peerList, clock } = this.#options;
     const sinceMs = clock.monotonicMs() - healthMs;
     const isHealthy = (id: NodeId): boolean =>
       id === settings.membership.self.id || (peerList.aliveSinceMs(id) ?? Infinity) < sinceMs;
-    return [...voters.keys()].filter(isHealthy).length;
+    return [...voters.keys()].filter((id) => isHealthy(id) && !silent.includes(id)).length;
   }
 }
 

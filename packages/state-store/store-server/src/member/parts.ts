@@ -116,7 +116,7 @@ export function createParts(core: MemberCore): MemberParts {
   };
   const shared = { self, raft, machine, leadership, proposals, reads, transport, ...waits, ...around };
   const { peerList, admission } = createPeers(core, { ...shared, tasks, onRemoved: () => departure.leave() });
-  const rules = new ReconfigurationRules({ settings, machine, peerList, clock });
+  const rules = new ReconfigurationRules({ settings, machine, peerList, transport, clock });
   const reconfiguration = new Reconfiguration({ ...shared, rules, metrics: environment.metrics });
   const departure: Departure = new Departure({ ...shared, peerList, leave: () => leaveForGood(core) });
   const checkpoints = new LeaseCheckpoints(shared);

@@ -56,7 +56,7 @@ export async function addMember(
   clock: Pick<Clock, 'wallMs'>,
 ): Promise<etcdserverpb.Member.$Properties> {
   const peerUrls = checkedUrls(peerURLs);
-  const rejected = rules.rejectedAdd({ isLearner });
+  const rejected = await rules.rejectedAdd({ isLearner });
   if (rejected) throw toRpcError(rejected);
   const id = addedMemberId(peerUrls, clock.wallMs());
   const body = encodeMemberAdd({ id, peerUrls, isLearner, maxLearners: settings.maxLearners });
@@ -66,7 +66,7 @@ export async function addMember(
 }
 
 export async function removeMember({ reconfiguration, rules }: Member, id: bigint): Promise<void> {
-  const rejected = rules.rejectedRemoval(id);
+  const rejected = await rules.rejectedRemoval(id);
   if (rejected) throw toRpcError(rejected);
   const body = etcdserverpb.MemberRemoveRequest.encode({ ID: fromUnsignedId(id) }).finish();
   requireAnswer(await reconfiguration.submit({ type: 'memberRemove', body, member: { type: 'remove', id } }));
