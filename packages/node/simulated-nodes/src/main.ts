@@ -1,5 +1,6 @@
 /** Defines the daemon that runs simulated nodes, which register with the API server but run no containers. */
 import { OperatingError, type OptionTable } from '@flotilla/base';
+import { publishDevices, readSliceTemplates } from './devices.ts';
 import { simulatedNodesOptions } from './options.ts';
 import { startSimulatedNodes } from './start.ts';
 import { clientFlags, startWithClient } from '@flotilla/api-client/daemon';
@@ -17,22 +18,26 @@ export const daemon: Daemon<typeof table> = {
       transport: flags['api-transport'],
       fieldManager: 'flotilla-nodes',
     };
-    return await startWithClient(clientOptions, (client) =>
-      Promise.resolve(
-        startSimulatedNodes({
-          client,
-          count,
-          adopts: flags.adopt,
-          namePrefix: flags['name-prefix'],
-          ...(zones && { zones }),
-          leaseDurationSeconds: flags['node-lease-duration-seconds'],
-          cpu: flags.cpu,
-          memory: flags.memory,
-          maxPods: flags['max-pods'],
-          logger: logger(parseLogLevel(flags['log-level'])),
-        }),
-      ),
-    );
+    const templates = flags.devices === undefined ? [] : await readSliceTemplates(flags.devices);
+    return await startWithClient(clientOptions, async (client) => {
+      // Let the API server validate the devices once, so that a mistake ends the command.
+      const metadata = { name: `${flags['name-prefix']}trial`, uid: 'trial' };
+      await publishDevices(client, { metadata }, { templates, generation: 1, dryRun: true });
+      return startSimulatedNodes({
+        client,
+        count,
+        adopts: flags.adopt,
+        namePrefix: flags['name-prefix'],
+        ...(zones && { zones }),
+        nodesPerRack: flags['nodes-per-rack'],
+        devices: templates,
+        leaseDurationSeconds: flags['node-lease-duration-seconds'],
+        cpu: flags.cpu,
+        memory: flags.memory,
+        maxPods: flags['max-pods'],
+        logger: logger(parseLogLevel(flags['log-level'])),
+      });
+    });
   },
 };
 

@@ -5,6 +5,7 @@ export interface Machine {
   readonly name: string;
   readonly ordinal: number;
   readonly zone: string | undefined;
+  readonly rack: string | undefined;
   readonly cpu: string;
   readonly memory: string;
   readonly pods: number;
@@ -58,7 +59,7 @@ export function deadConditions(nowMs: number): readonly NodeCondition[] {
   return nodeConditions([], nowMs).map((condition) => ({ ...condition, ...unknown }));
 }
 
-export function nodeObject({ name, ordinal, zone, cpu, memory, pods }: Machine, nowMs: number): Node {
+export function nodeObject({ name, ordinal, zone, rack, cpu, memory, pods }: Machine, nowMs: number): Node {
   const resources = { cpu, memory, pods: String(pods), 'ephemeral-storage': '1Ti' };
   const labels = {
     'kubernetes.io/hostname': name,
@@ -66,6 +67,7 @@ export function nodeObject({ name, ordinal, zone, cpu, memory, pods }: Machine, 
     'kubernetes.io/arch': 'amd64',
     type: 'kwok',
     ...(zone !== undefined && { 'topology.kubernetes.io/zone': zone }),
+    ...(rack !== undefined && { rack }),
   };
   return {
     apiVersion: 'v1',

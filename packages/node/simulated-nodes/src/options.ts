@@ -33,6 +33,17 @@ export const simulatedNodesOptions = {
     help: 'Also simulate Nodes that are created with the annotation kwok.x-k8s.io/node=fake',
   },
   zones: { kind: 'list', placeholder: 'NAME,…', help: 'Zones to spread the nodes over, round-robin' },
+  'nodes-per-rack': {
+    kind: 'integer',
+    placeholder: 'N',
+    min: 1,
+    help: 'Give each N nodes of a zone one value of the label rack',
+  },
+  devices: {
+    kind: 'string',
+    placeholder: 'FILE',
+    help: 'Manifest with the ResourceSlices of which each node publishes a copy',
+  },
   'node-lease-duration-seconds': {
     kind: 'integer',
     placeholder: 'SECONDS',

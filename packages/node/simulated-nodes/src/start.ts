@@ -32,6 +32,7 @@ import {
 } from '@flotilla/base';
 import { Admissions } from './admissions.ts';
 import { toCachedPod } from './cached-pods.ts';
+import { type SliceTemplate, publishDevices } from './devices.ts';
 import { createLeaseKeeper, spreadFirstRenewals } from './heartbeats.ts';
 import {
   type Machine,
@@ -56,6 +57,10 @@ export interface SimulatedNodesOptions {
   /** Also simulates the Nodes that others create with kwok's annotation. Default: false. */
   readonly adopts?: boolean;
   readonly zones?: readonly string[];
+  /** The number of nodes of a zone that share a value of the label `rack`. Default: no such label. */
+  readonly nodesPerRack?: number | undefined;
+  /** The ResourceSlices of which each node publishes a copy. */
+  readonly devices?: readonly SliceTemplate[];
   readonly leaseDurationSeconds?: number;
   readonly cpu?: string;
   readonly memory?: string;
@@ -108,9 +113,12 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
   const [nodeQueue, leaseQueue, podQueue] = [queueOf(), queueOf(), queueOf()];
   const lives = (name = ''): boolean => machines.has(name) && !paused.has(name) && !isDead(nodeCache.get(name));
 
+  const publish = devicePublisher(client, options.devices ?? [], Math.floor(clock.wallMs() / 1000));
   const keepNode = async (name: string, signal: AbortSignal): Promise<void> => {
     const machine = machines.get(name);
-    if (machine && !paused.has(name)) await registerNode({ client, clock }, machine, nodeCache.get(name), signal);
+    if (!machine || paused.has(name)) return;
+    await registerNode({ client, clock }, machine, nodeCache.get(name), signal);
+    await publish(nodeCache.get(name), signal);
   };
 
   const advance = podAdvancer({ client, clock, machines, lives, nodeCache, podCache, timetable, admissions });
@@ -133,6 +141,7 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
   };
   if (options.adopts) adoptNodes(nodeCache, machines, { ...options, onAdopted: resume });
   nodeCache.onChange({
+    added: (node) => options.devices?.length && nodeQueue.add(keyOf(node)),
     updated: (old, node) => (isDead(old) && !isDead(node) ? resume(node.metadata.name) : nodeQueue.add(keyOf(node))),
     deleted: ({ metadata }) => {
       leaseKeeper.forget(metadata.name);
@@ -172,6 +181,16 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
       for (const queue of [nodeQueue, leaseQueue, podQueue]) queue.close();
       await group.close();
     },
+  };
+}
+
+/** Returns a function that publishes a node's devices, once for each incarnation of its Node. */
+function devicePublisher(client: ApiClient, templates: readonly SliceTemplate[], generation: number) {
+  const published = new Map<string, string | undefined>();
+  return async (node: Node | undefined, signal: AbortSignal): Promise<void> => {
+    if (!node || templates.length === 0 || published.get(keyOf(node)) === node.metadata.uid) return;
+    await publishDevices(client, node, { templates, generation, signal });
+    published.set(keyOf(node), node.metadata.uid);
   };
 }
 
@@ -303,13 +322,18 @@ function machinesOf({
   namePrefix = defaults.namePrefix,
   firstOrdinal = 0,
   zones = [],
+  nodesPerRack,
   ...options
 }: SimulatedNodesOptions): Machine[] {
   const { cpu = defaults.cpu, memory = defaults.memory, maxPods = defaults.pods } = options;
+  const zoneCount = Math.max(1, zones.length);
+  const rackOf = (ordinal: number, size: number): number =>
+    Math.floor(ordinal / zoneCount / size) * zoneCount + (ordinal % zoneCount);
   return Array.from({ length: count }, (_, index) => firstOrdinal + index).map((ordinal) => ({
     name: `${namePrefix}${ordinal}`,
     ordinal,
-    zone: zones[ordinal % Math.max(1, zones.length)],
+    zone: zones[ordinal % zoneCount],
+    rack: nodesPerRack === undefined ? undefined : `rack-${rackOf(ordinal, nodesPerRack)}`,
     cpu,
     memory,
     pods: maxPods,

@@ -2,7 +2,7 @@
  * Tests simulated nodes against the in-memory API server with a manual clock: registration, heartbeats, the pod
  * lifecycle and admission.
  */
-import { type Pod, isReady, leases, nodes, pods } from '@flotilla/api';
+import { type Pod, isReady, leases, nodes, pods, resourceSlices } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { createManualClock } from '@flotilla/base';
 import { startSimulatedNodes } from '@flotilla/simulated-nodes';
@@ -137,4 +137,25 @@ t.test("a written status stays if a container is not ready, but the node control
     await clock.advance(10_000);
     t.equal(isReady(await api.get(metadata)), ready);
   }
+});
+
+t.test('each simulated node publishes its own copy of the devices, and racks stay within a zone', async (t) => {
+  const clock = createManualClock();
+  const client = createMemoryServer({ clock }).client();
+  const devices = [{ driver: 'gpu.example.com', devices: [{ name: 'gpu-0' }] }];
+  const simulated = startSimulatedNodes({ client, count: 5, zones: ['a', 'b'], nodesPerRack: 2, devices, clock });
+  t.teardown(() => simulated.close());
+  await clock.advance(10_000);
+  const { items } = await client.resource(nodes).list();
+  t.same(
+    items.map(({ metadata }) => metadata.labels?.['rack']),
+    ['rack-0', 'rack-1', 'rack-0', 'rack-1', 'rack-2'],
+  );
+  t.match(
+    (await client.resource(resourceSlices).list()).items,
+    items.map(({ metadata: { name, uid } }) => ({
+      metadata: { ownerReferences: [{ uid }] },
+      spec: { ...devices[0], nodeName: name, pool: { name, resourceSliceCount: 1 } },
+    })),
+  );
 });
