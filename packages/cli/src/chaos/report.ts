@@ -1,5 +1,6 @@
 /** Defines the report of `flotilla chaos`, which is printed as JSON or formatted as lines of text. */
 import type { LeaderRole } from '@flotilla/local-cluster/leaders';
+import type { GangVerification } from './gangs.ts';
 import type { Linearizability } from './register-clients.ts';
 import type { TimelineEvent } from './rounds.ts';
 import type { Fault } from './schedule.ts';
@@ -24,6 +25,8 @@ export interface ChaosReport {
    */
   readonly verification: Verification | undefined;
   readonly linearizability: Linearizability;
+  /** The result of verifying the gangs and their devices. Undefined if the cluster has stopped. */
+  readonly gangs: GangVerification | undefined;
   /** The exit code of the user's command, or the name of the signal that ended it. */
   readonly commandExit: number | string | undefined;
   /** The messages of all errors other than verification failures, for example that the cluster did not recover. */
@@ -58,6 +61,15 @@ export function linearizabilityLine({ verdict, answeredCalls, clients, evidence 
   if (verdict === 'linearizable') return `${subject} is linearizable.`;
   const problem = verdict === 'violated' ? 'is not linearizable' : 'could not be checked';
   return `${subject} ${problem}. The calls on the affected key: ${JSON.stringify(evidence)}`;
+}
+
+export function gangLines({ ok, placed, partlyBound, doublyAllocated, stall }: GangVerification): readonly string[] {
+  if (ok) return [`All ${placed} gangs were bound as a whole, and no device had two owners.`];
+  return [
+    ...(partlyBound.length > 0 ? [`Gangs that stayed partly bound: ${partlyBound.join(', ')}`] : []),
+    ...(doublyAllocated.length > 0 ? [`Devices that had two owners: ${doublyAllocated.join(', ')}`] : []),
+    ...(stall === undefined ? [] : [`Gangs are no longer placed (${stall})`]),
+  ];
 }
 
 const violationTitles: readonly (readonly [keyof Violations, string])[] = [

@@ -1,12 +1,20 @@
 /** Carries out a run of `flotilla chaos`: starts the load, injects the faults, verifies the result and cleans up. */
 import { createTaskGroup, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
 import { findLeader, leaderRoles } from '@flotilla/local-cluster/leaders';
+import { type GangVerification, startGangs } from './gangs.ts';
 import type { Guard } from './guard.ts';
 import { chaosNamespace, claimNamespace, deleteNamespace } from './namespace.ts';
 import { type Targets, howToStartReplicas } from './preconditions.ts';
 import type { Recording } from './recording.ts';
 import { type Kv, deleteRegisters, startRegisterClients } from './register-clients.ts';
-import { type ChaosReport, type TimedEvent, eventLine, linearizabilityLine, verificationLines } from './report.ts';
+import {
+  type ChaosReport,
+  type TimedEvent,
+  eventLine,
+  gangLines,
+  linearizabilityLine,
+  verificationLines,
+} from './report.ts';
 import { type Subject, type TimelineEvent, runStep, untilWhole, untilWorking } from './rounds.ts';
 import { type Plan, scheduleSteps } from './schedule.ts';
 import { type CommandSpec, type UserCommand, startCommand } from './user-command.ts';
@@ -54,7 +62,7 @@ export async function runInNamespace(run: Run): Promise<ChaosReport> {
   }).catch(onError);
   const interrupted = signal.aborted;
   const isConsistent = results.verification?.ok === true && results.linearizability.verdict === 'linearizable';
-  const ok = isConsistent && errors.length === 0 && !interrupted;
+  const ok = isConsistent && results.gangs?.ok === true && errors.length === 0 && !interrupted;
   return { cluster, faults, seed, ok, interrupted, skipped, ...results, errors };
 }
 
@@ -66,7 +74,7 @@ async function attackAndVerify(
   run: Run,
   uid: string,
   onError: (error: unknown) => void,
-): Promise<Pick<ChaosReport, 'timeline' | 'verification' | 'linearizability' | 'commandExit'>> {
+): Promise<Pick<ChaosReport, 'timeline' | 'verification' | 'linearizability' | 'gangs' | 'commandExit'>> {
   const { admin, clock, recording, guard, durationMs = Infinity, say, signal } = run;
   const timeline: TimedEvent[] = [];
   const onEvent = (event: TimelineEvent): void => {
@@ -76,6 +84,7 @@ async function attackAndVerify(
   };
   const workload = startWorkload(admin, clock, (probe, tookMs) => recording.addLatency(probe, tookMs));
   const registers = startRegisterClients(run.members, uid, clock);
+  const gangLoad = startGangs(admin.api, uid, clock);
   const observers = observeLeaders(run);
   let batches = verifyHistory({ acknowledged: [], stored: [], events: [] });
   let command: UserCommand | undefined;
@@ -120,8 +129,15 @@ async function attackAndVerify(
   }).catch(onError);
   say(linearizabilityLine(linearizability));
   await workload.close();
+  let gangs: GangVerification | undefined;
+  // If the cluster has stopped, that is already reported.
+  await whileUp(run, async (limited) => {
+    gangs = await gangLoad.finish(limited);
+    for (const line of gangLines(gangs)) say(line);
+  }).catch((error: unknown) => verification && onError(error));
+  await gangLoad.close();
   if (command && !commandEnded.signal.aborted) say('The faults are over. Waiting for your command to end.');
-  return { timeline, verification, linearizability, commandExit: await command?.exited };
+  return { timeline, verification, linearizability, gangs, commandExit: await command?.exited };
 }
 
 /** Records the leaders of all components, because a fault of the store can also depose a scheduler. */

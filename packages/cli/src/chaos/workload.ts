@@ -261,7 +261,7 @@ async function readStoredWrites(
  * The spec of the pods that test scheduling. A kubelet never starts such a pod, because the ConfigMap of its volume
  * does not exist. The spec meets the restricted Pod Security Standard.
  */
-const podSpec = {
+export const podSpec = {
   containers: [
     {
       name: 'never-runs',

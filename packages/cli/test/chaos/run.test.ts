@@ -4,7 +4,7 @@
  */
 import { home } from '../support/home.ts';
 import { once } from 'node:events';
-import { type Pod, configMaps, namespaces, nodes, pods, replicaSets } from '@flotilla/api';
+import { type Pod, configMaps, namespaces, nodes, pods, replicaSets, resourceClaims } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { OperatingError, sleep } from '@flotilla/base';
 import { isPaused, processIdentity } from '@flotilla/cluster';
@@ -154,7 +154,7 @@ void t.test(
     await cluster.api
       .resource(configMaps)
       .create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { namespace: chaos.name, name: 'kube-root-ca.crt' } });
-    const { timeline, verification, linearizability, ...report } = await cluster.run({
+    const { timeline, verification, linearizability, gangs, ...report } = await cluster.run({
       rounds: 2,
       skipped: ['store', 'controllers'],
     });
@@ -196,6 +196,7 @@ void t.test(
       `All ${count} acknowledged writes are in the store.`,
       `All ${count} watch events arrived, once and in order.`,
       `The history of ${linearizability.answeredCalls} calls by 2 concurrent store clients is linearizable.`,
+      `All ${gangs?.placed} gangs were bound as a whole, and no device had two owners.`,
       'The namespace is deleted.',
     ]);
     t.match(cluster.guarded, [{ namespace: { kubeconfig: `${home}/k`, uid: /./ } }, { namespace: undefined }]);
@@ -265,7 +266,7 @@ void t.test(
     const { ok, errors, timeline } = await cluster.run();
     const { writes = 0 } = timeline.find((event) => event.type === 'recovered')?.pausesMs ?? {};
     t.strictSame([ok, errors, writes >= 450 && writes <= 525], [false, [], true]);
-    t.equal(cluster.said.at(-3), 'Acknowledged writes that are not in the store: 1 (write-1)');
+    t.equal(cluster.said.at(-4), 'Acknowledged writes that are not in the store: 1 (write-1)');
   },
 );
 
@@ -457,4 +458,26 @@ void t.test('a batch waits up to 30 s for a broken watch, and has no events if i
     t.strictSame(events, brokenMs === Infinity ? [] : stored);
     t.equal(Math.floor(endMs / 1000), brokenMs === Infinity ? 30 : 0);
   }
+});
+
+void t.test('flotilla chaos fails if a gang stays partly bound, or if a device has two owners', async (t) => {
+  const cluster = await createCluster(t);
+  const bind = cluster.memory.interceptAnswer;
+  const results = [{ request: 'device', driver: 'example.com', pool: 'pool', device: 'device-0' }];
+  cluster.memory.interceptAnswer = async (call) => {
+    const name = (call.body as Pod | undefined)?.metadata?.name ?? '';
+    if (call.verb === 'create' && call.ref.resource === 'resourceclaims' && name.startsWith('gang-1-')) {
+      const patch = merge({ status: { allocation: { devices: { results } } } });
+      await cluster.api
+        .resource(resourceClaims)
+        .patch({ namespace: chaos.name, name }, patch, { subresource: 'status' });
+    }
+    if (!/^gang-[12]-2$/.test(name)) await bind(call);
+  };
+  const { ok, gangs } = await cluster.run();
+  t.hasStrict(
+    { ok, gangs },
+    { ok: false, gangs: { partlyBound: ['gang-1', 'gang-2'], doublyAllocated: ['device-0'] } },
+  );
+  t.ok(cluster.said.includes('Gangs that stayed partly bound: gang-1, gang-2'));
 });
