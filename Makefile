@@ -193,10 +193,11 @@ conformance: runnable testable ## run Kubernetes' own e2e tests (TARGET=local|us
 	node dist-tools/programs/build.js upstream add-ons debian-e2e-images
 	node dist-test/conformance/kubernetes/official/main.js
 
-differential: build ## compare Flotilla with the real Kubernetes and Docker (REQUESTS=10000 HISTORIES=110 LIFE_CYCLES=100 COMPOSE_HISTORIES=200 SEED=1)
+differential: build ## compare Flotilla with the real Kubernetes and Docker (REQUESTS=10000 HISTORIES=110 PLACEMENTS=1000 LIFE_CYCLES=100 COMPOSE_HISTORIES=200 SEED=1)
 	node dist-tools/programs/build.js kubernetes upstream
 	node dist-test/differential/requests/main.js
 	SEED=$(or $(SEED),$$(shuf -i 2-999999 -n 1)) SIZE=full TAP_TIMEOUT=0 node dist-test/differential/histories/histories.long.test.js
+	SEED=$(or $(SEED),$$(shuf -i 2-999999 -n 1)) SIZE=full TAP_TIMEOUT=0 node dist-test/differential/placement/placement.long.test.js
 	SEED=$(or $(SEED),$$(shuf -i 2-999999 -n 1)) SIZE=full TAP_TIMEOUT=0 node dist-test/differential/life-cycles/life-cycles.long.test.js
 	node dist-tools/programs/build.js debian-docker
 	SEED=$(or $(SEED),$$(shuf -i 2-999999 -n 1)) SIZE=full TAP_TIMEOUT=0 node dist-test/differential/compose/compose.long.test.js
