@@ -15,7 +15,7 @@ import { load } from './load.ts';
 import { type Result, medianOfFigure, formatRowReport, resultsFile } from './report.ts';
 import { burst, large, rollout } from './rollouts.ts';
 import { type Row, type Sample, secondsSince } from './row.ts';
-import { scheduler, schedulerWithApiServer } from './scheduler.ts';
+import { scheduler, schedulerFamilies, schedulerWithApiServer } from './scheduler.ts';
 import { webhook } from './webhook.ts';
 
 const rows: Readonly<Record<string, Row>> = {
@@ -23,6 +23,7 @@ const rows: Readonly<Record<string, Row>> = {
   configmaps: configMaps,
   webhook,
   scheduler,
+  'scheduler-families': schedulerFamilies,
   'scheduler-and-apiserver': schedulerWithApiServer,
   large,
   burst,

@@ -8,9 +8,27 @@ import { type Server, measure, resized } from '../scheduler/run.ts';
 import { workloads } from '../scheduler/workloads.ts';
 import { type Quantity, type Row, type Turn, atLeast } from './row.ts';
 
-const names = ['SchedulingBasic', 'TopologySpreading', 'SchedulingPodAffinity', 'SchedulingPodAntiAffinity'];
+const classic = ['SchedulingBasic', 'TopologySpreading', 'SchedulingPodAffinity', 'SchedulingPodAntiAffinity'];
+/** One or more workloads of each further family. */
+const further = [
+  'SchedulingCSIPVs',
+  'Unschedulable',
+  'PreemptionBasic',
+  'HostPortConflict',
+  'SchedulingWithResourceClaimTemplate',
+  'DeviceTaintToleration',
+  'ExtendedResource',
+  'FirstAvailable',
+  'Partitionable',
+  'ConsumableCapacity',
+  'GangScheduling',
+  'BasicScheduling',
+  'TopologyAwareScheduling',
+  'GangPreemptionBasic',
+];
+const wanted = process.env['WORKLOADS']?.split(/[\s,]+/u);
 
-const buildQuantities = (rate: Pick<Quantity, 'goal'>): Row['quantities'] =>
+const buildQuantities = (names: readonly string[], rate: Pick<Quantity, 'goal'>): Row['quantities'] =>
   Object.fromEntries(
     names.flatMap((name) => [
       [name, { title: `${name}: pods a second`, ...rate }],
@@ -18,8 +36,12 @@ const buildQuantities = (rate: Pick<Quantity, 'goal'>): Row['quantities'] =>
     ]),
   );
 
-async function runWorkloads({ side, sample, scale, limitSeconds = 20, say }: Turn, server: Server): Promise<void> {
-  for (const whole of workloads.filter(({ name }) => names.includes(name))) {
+async function runWorkloads(
+  { side, sample, scale, limitSeconds = 20, say }: Turn,
+  server: Server,
+  names: readonly string[],
+): Promise<void> {
+  for (const whole of workloads.filter(({ name }) => names.includes(name) && (wanted?.includes(name) ?? true))) {
     const workload = resized(whole, scale);
     const { name, measured } = workload;
     const { bound, scheduled, cpuMicros } = await withScope((scope) =>
@@ -34,13 +56,20 @@ async function runWorkloads({ side, sample, scale, limitSeconds = 20, say }: Tur
 export const scheduler: Row = {
   runs: 1,
   peer: 'kube-scheduler on our API server',
-  quantities: buildQuantities({ goal: atLeast(5, 'ratio') }),
-  run: (turn) => runWorkloads(turn, 'flotilla'),
+  quantities: buildQuantities(classic, { goal: atLeast(5, 'ratio') }),
+  run: (turn) => runWorkloads(turn, 'flotilla', classic),
+};
+
+export const schedulerFamilies: Row = {
+  runs: 1,
+  peer: 'kube-scheduler on our API server',
+  quantities: buildQuantities(further, { goal: atLeast(2, 'ratio') }),
+  run: (turn) => runWorkloads(turn, 'flotilla', further),
 };
 
 export const schedulerWithApiServer: Row = {
   runs: 1,
   peer: 'kube-scheduler on kube-apiserver',
-  quantities: buildQuantities({}),
-  run: (turn) => runWorkloads(turn, turn.side.node === undefined ? 'kube-apiserver' : 'flotilla'),
+  quantities: buildQuantities(classic, {}),
+  run: (turn) => runWorkloads(turn, turn.side.node === undefined ? 'kube-apiserver' : 'flotilla', classic),
 };

@@ -12,6 +12,7 @@ import {
   serviceAccounts,
   services,
 } from '@flotilla/api';
+import { storeClaims, storeDeviceClass, storeGroups, storeSlices } from './devices-and-groups.ts';
 import { type Clients, numbered, storeCopies } from './copies.ts';
 import {
   type NodeDraft,
@@ -38,7 +39,8 @@ async function storeNodes(clients: Clients, names: readonly string[], draft: Nod
       return { ...copy, metadata: { ...copy.metadata, ...metadata }, spec };
     },
   });
-  const { csi } = draft;
+  const { csi, slices = [] } = draft;
+  await storeSlices(clients, names, slices);
   if (csi) await storeCopies(clients, csiNodes, { names, model: (name) => buildCsiNode(name, csi) });
 }
 
@@ -62,7 +64,14 @@ async function storePods(clients: Clients, { namespace, template, ...series }: P
       model: (name) => buildBoundVolumeAndClaim(name, namespace, kind).claim,
     });
   }
-  await storeCopies(clients, pods, { ...series, model: (name) => buildPod(name, namespace, template) });
+  if (template.devices) await storeClaims(clients, { names, namespace, devices: template.devices });
+  const join = await storeGroups(clients, { names, namespace, template });
+  const adjust = join ? (pod: Pod, i: number) => join(series.adjust?.(pod, i) ?? pod, i) : series.adjust;
+  await storeCopies(clients, pods, {
+    names,
+    ...(adjust && { adjust }),
+    model: (name) => buildPod(name, namespace, template),
+  });
 }
 
 export async function fill(clients: Clients, workload: Workload): Promise<void> {
@@ -91,6 +100,8 @@ export async function fill(clients: Clients, workload: Workload): Promise<void> 
     await storeNodes(clients, own, draft);
     made = [...made, ...own];
   }
+  if (workload.nodes.some(({ slices }) => slices))
+    await storeDeviceClass(clients, { nodes: made, allocated: workload.allocated?.count ?? 0 });
   const placed = (pod: Pod, i: number): Pod => ({
     ...pod,
     metadata: { ...pod.metadata, namespace: spaceOf(i) },

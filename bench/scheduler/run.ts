@@ -54,7 +54,7 @@ export interface Measured {
 
 /** Returns a copy of the workload with its node, pod and change counts scaled down by `scale`. */
 export function resized(workload: Workload, scale: number): Workload {
-  const { nodes, initial, waiting, measured, meanwhile } = workload;
+  const { nodes, initial, waiting, measured, meanwhile, allocated } = workload;
   // Scale all counts by the same factor as the rounded node count, to preserve the number of pods per node. Some
   // workloads depend on the nodes being full.
   const whole = Math.max(...nodes.map(({ count }) => count));
@@ -69,6 +69,7 @@ export function resized(workload: Workload, scale: number): Workload {
     ...(initial && { initial: initial.map(smaller) }),
     ...(waiting && { waiting: smaller(waiting) }),
     ...(meanwhile && { meanwhile: smaller(meanwhile) }),
+    ...(allocated && { allocated: smaller(allocated) }),
     measured: smaller(measured),
   };
 }
@@ -173,7 +174,9 @@ export async function measure(
     throw new Error(`the watch ended after ${bound.size} bindings`);
   };
   const run = async (): Promise<Measured> => {
-    const scheduler = await startScheduler(scope, plane.schedulerKubeconfig, side);
+    const scheduler = await startScheduler(scope, plane.schedulerKubeconfig, side, {
+      hasGroups: [measured, workload.waiting].some((set) => set?.template.group),
+    });
     const rejected = (): Promise<number> => scheduler.metric('scheduler_pending_pods{queue="unschedulable"}');
     if (blocked)
       await until('all pods are rejected', async () => (await rejected()) >= measured.count, { pauseMs: 100 });

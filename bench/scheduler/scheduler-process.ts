@@ -22,11 +22,13 @@ export async function startScheduler(
   scope: Teardown,
   kubeconfigPath: string,
   { node }: Side,
+  { hasGroups = false } = {},
 ): Promise<SchedulerProcess> {
   const kubeconfig = `--kubeconfig=${kubeconfigPath}`;
+  const gates = hasGroups ? ['--feature-gates=GenericWorkload=true,TopologyAwareWorkloadScheduling=true'] : [];
   const command =
     node === undefined
-      ? [kubernetesProgram('kube-scheduler'), kubeconfig, '--secure-port=0', ...bestComponentFlags]
+      ? [kubernetesProgram('kube-scheduler'), kubeconfig, '--secure-port=0', ...bestComponentFlags, ...gates]
       : [node, flotillaCommand, 'scheduler', kubeconfig, '--health-address=127.0.0.1:0'];
   let leadsMs = 0;
   let port: string | undefined;

@@ -10,9 +10,11 @@ import {
   type Pod,
   type PodSpec,
   bindCompletedAnnotation,
+  type resourceV1,
 } from '@flotilla/api';
 
 export const zoneLabel = 'topology.kubernetes.io/zone';
+export const rackLabel = 'topology.kubernetes.io/rack';
 const hostname = 'kubernetes.io/hostname';
 /** Pods that exist before the measurement are in `initialNamespace`. The measured pods are in `measuredNamespace`. */
 export const initialNamespace = 'sched-0';
@@ -29,6 +31,10 @@ export interface NodeDraft {
    * migration.
    */
   readonly csi?: 'plain' | 'migrated';
+  /** The number of nodes that share a value of `rackLabel`. */
+  readonly rackSize?: number;
+  /** The ResourceSlices of each node. */
+  readonly slices?: readonly Pick<resourceV1.ResourceSliceSpec, 'devices' | 'sharedCounters'>[];
   /** Extended resources to add to the node's capacity, as quantities by resource name. */
   readonly extended?: Readonly<Record<string, string>>;
 }
@@ -36,7 +42,7 @@ export interface NodeDraft {
 export function buildNode(
   name: string,
   index: number,
-  { zones, tainted = false, pods = 110, extended }: NodeDraft = {},
+  { zones, tainted = false, pods = 110, extended, rackSize }: NodeDraft = {},
 ): Node {
   const zone = zones?.[index % zones.length];
   const now = new Date().toISOString().replace(/\.\d+Z$/, 'Z');
@@ -44,7 +50,14 @@ export function buildNode(
   return {
     apiVersion: 'v1',
     kind: 'Node',
-    metadata: { name, labels: { [hostname]: name, ...(zone !== undefined && { [zoneLabel]: zone }) } },
+    metadata: {
+      name,
+      labels: {
+        [hostname]: name,
+        ...(zone !== undefined && { [zoneLabel]: zone }),
+        ...(rackSize && { [rackLabel]: `rack-${Math.floor(index / rackSize)}` }),
+      },
+    },
     spec: { ...(tainted && { taints: [{ key: 'foo', effect: 'NoSchedule' }] }) },
     status: {
       capacity,
@@ -98,6 +111,10 @@ export interface PodTemplate {
   readonly finalizers?: readonly string[];
   /** If set, each pod gets its own PersistentVolumeClaim and PersistentVolume, of this volume type. */
   readonly volume?: 'inTree' | 'csi';
+  /** If set, each pod gets its own ResourceClaim for these devices. */
+  readonly devices?: resourceV1.DeviceClaim;
+  /** If set, each `size` consecutive pods form a PodGroup. */
+  readonly group?: { readonly size: number; readonly isBasic?: boolean; readonly isInOneRack?: boolean };
   readonly hostPort?: number;
   readonly limits?: Readonly<Record<string, string>>;
   readonly labels?: Readonly<Record<string, string>>;
@@ -122,7 +139,12 @@ export function buildPod(name: string, namespace: string, template: PodTemplate)
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: { name, namespace, ...(labels && { labels }), ...(finalizers && { finalizers }) },
-    spec: { containers: [container], ...(volumes && { volumes }), ...spec },
+    spec: {
+      containers: [container],
+      ...(volumes && { volumes }),
+      ...(template.devices && { resourceClaims: [{ name: 'devices', resourceClaimName: name }] }),
+      ...spec,
+    },
   };
 }
 

@@ -12,6 +12,7 @@ import {
   relabeledInitialPods,
   untaintedNodes,
 } from './changes.ts';
+import { deviceDrafts, deviceTemplates } from './devices-and-groups.ts';
 import { type NodeDraft, type PodTemplate, oneDevice, templates } from './templates.ts';
 
 interface PodSet {
@@ -26,6 +27,8 @@ export interface Workload {
   readonly initial?: readonly PodSet[];
   /** The number of namespaces over which the initial pods are spread. Default: 1. */
   readonly initialNamespaces?: number;
+  /** The number of devices that are allocated before the measurement starts, spread evenly over the nodes. */
+  readonly allocated?: { readonly count: number };
   /** Unscheduled pods that exist during the run but are not measured. */
   readonly waiting?: PodSet;
   readonly measured: PodSet;
@@ -328,6 +331,54 @@ const withoutThreshold: readonly Workload[] = [
   },
 ];
 
+interface WithDevices {
+  readonly allocated?: number;
+  readonly measured: number;
+  readonly threshold?: number;
+}
+
+const withDevices = (
+  name: string,
+  draft: NodeDraft,
+  template: PodTemplate,
+  { allocated, measured, threshold }: WithDevices,
+): Workload => ({
+  name,
+  nodes: [{ ...draft, count: 500 }],
+  ...(allocated && { allocated: { count: allocated } }),
+  measured: { template, count: measured },
+  threshold,
+});
+
+const inGroups = (name: string, group: NonNullable<PodTemplate['group']>): Workload => ({
+  name,
+  nodes: [{ count: 5_000, rackSize: 100 }],
+  measured: { template: { requests: { cpu: '100m', memory: '100Mi' }, group }, count: 3_000 },
+  threshold: undefined,
+});
+
+const { tenDevices, partitionable, shareable } = deviceDrafts;
+const half = { allocated: 2_500, measured: 2_500 };
+
+const devicesAndGroups: readonly Workload[] = [
+  withDevices('SchedulingWithResourceClaimTemplate', tenDevices, deviceTemplates.one, { ...half, threshold: 56 }),
+  withDevices('DeviceTaintToleration', deviceDrafts.tainted, deviceTemplates.tolerant, half),
+  withDevices('ExtendedResource', tenDevices, templates.extended, { ...half, threshold: 120 }),
+  withDevices('FirstAvailable', tenDevices, deviceTemplates.firstAvailable, half),
+  withDevices('Partitionable', partitionable, deviceTemplates.two, { measured: 500 }),
+  withDevices('ConsumableCapacity', shareable, deviceTemplates.shares, { measured: 2_000 }),
+  inGroups('GangScheduling', { size: 3 }),
+  inGroups('BasicScheduling', { size: 3, isBasic: true }),
+  inGroups('TopologyAwareScheduling', { size: 4, isInOneRack: true }),
+  {
+    name: 'GangPreemptionBasic',
+    nodes: [{ count: 100 }],
+    initial: [{ template: { requests: { cpu: '40m', memory: '100Mi' } }, count: 1_000 }],
+    measured: { template: { ...templates.highPriority, requests: { cpu: '3970m' }, group: { size: 10 } }, count: 100 },
+    threshold: undefined,
+  },
+];
+
 /**
  * Adds a goal for the mean time of a scheduling decision: a tenth of the time that one pod takes at the workload's
  * minimum required throughput (`threshold`).
@@ -341,6 +392,7 @@ export const workloads: readonly Workload[] = [
   ...general,
   ...spreadingAndAffinity.map(withDecisionGoal),
   ...withoutThreshold,
+  ...devicesAndGroups,
   {
     name: '1000PodsOn200Nodes',
     nodes: [{ count: 200 }],
