@@ -3,6 +3,8 @@
  * failures that it must survive. A full-size test run uses the configuration unchanged. A small test run starts the
  * cluster in one process, with all store members but only one replica of every other component.
  */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -29,6 +31,20 @@ function examplesOf(page: string): readonly { readonly command: string; readonly
 function patternOf(line: string): RegExp {
   const literal = line.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
   return new RegExp(literal.replace(/ *… */g, '.*').replace(/ +/g, ' +'));
+}
+
+/** Runs the page's command for the second terminal until the test ends, and then deletes its nodes and the jobs. */
+function startNodesOf(t: Test, page: string, cluster: Cluster): void {
+  const flags = /^flotilla (nodes .*) --kubeconfig/m.exec(page)?.[1]?.split(' ') ?? [];
+  const command = [flotillaCommand, ...flags, '--kubeconfig', cluster.running().kubeconfig];
+  const child = spawn(process.execPath, command, { cwd: cluster.directory, stdio: 'ignore' });
+  const ended = once(child, 'exit');
+  t.teardown(async () => {
+    await cluster.shell('kubectl delete jobs training larger --cascade=foreground');
+    child.kill();
+    await ended;
+    await cluster.shell('kubectl delete nodes -l rack');
+  });
 }
 
 async function testTwoDeadMembers(t: Test, cluster: Cluster): Promise<void> {
@@ -91,7 +107,9 @@ await t.test(
         );
         return stdout + stderr;
       };
-      for (const { command, lines } of examplesOf(readFileSync(inPackage('docs/guides/borg.md'), 'utf8'))) {
+      const page = readFileSync(inPackage('docs/guides/borg.md'), 'utf8');
+      for (const { command, lines } of examplesOf(page)) {
+        if (command === 'flotilla simulate -f examples/borg/training.yaml') startNodesOf(t, page, cluster);
         const missing = (output: string): readonly string[] => lines.filter((line) => !patternOf(line).test(output));
         let output = '';
         // The assertion runs in `finally`, so that after a timeout it shows what the command printed.
