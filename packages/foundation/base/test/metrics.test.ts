@@ -59,3 +59,22 @@ t.test(
     ]);
   },
 );
+
+t.test(
+  'the protobuf format has the classic buckets of a histogram, and its native buckets as spans and deltas',
+  async (t) => {
+    const metrics = new Metrics(undefined, { isNative: true });
+    const sizes = metrics.histogram({ name: 'h', help: 'H', labels: ['a'], buckets: [1] });
+    for (const value of [0, 1, 1, 1.0625, 4]) sizes.with('b').observe(value);
+    const expected = [
+      '4b 0a0168 120148 1804', // the length, the name, the help and the type
+      '2241 0a06 0a0161 120162 3a37', // one series with the label a="b"
+      '1a0b 0803 11000000000000f03f', // three values up to 1
+      '11 0000000000401c40 0805', // the sum 7.0625 and the count
+      '2806 31000000000000f037 3801', // the schema 3, the threshold of zero, and one zero
+      '6204 0800 1002 6204 081c 1001', // the buckets 0 and 1, and 14 further on the bucket 16
+      '6804 6801 6800', // the counts 2, 1 and 1
+    ];
+    t.equal((await metrics.protobuf()).toString('hex'), expected.join('').replaceAll(' ', ''));
+  },
+);

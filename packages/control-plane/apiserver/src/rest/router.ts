@@ -1,5 +1,5 @@
 /** Resolves a request to its route, which is either a resource or a non-resource URL. Resolving has no side effects. */
-import { type Metrics, expositionType } from '@flotilla/base/metrics';
+import { type Metrics, expositionType, prefersProtobuf, protobufExpositionType } from '@flotilla/base/metrics';
 import {
   type ElectionReport,
   type Kind,
@@ -89,7 +89,7 @@ export function createRouter(options: RouterOptions): (asked: RouteRequest) => R
   const document = async (exchange: Exchange): Promise<Answer | undefined> => {
     const { pathname } = exchange.url;
     if (pathname === '/version' || pathname === '/version/') return jsonAnswer(200, versionInfo);
-    if (pathname === '/metrics') return metricsAnswer(await metrics.text());
+    if (pathname === '/metrics') return await scrape(metrics, exchange);
     if (pathname === '/metrics/slis') return metricsAnswer(await health.slis());
     if (pathname === electionsPath) return jsonAnswer(200, await options.elections(exchange.signal));
     if (pathname === '/flotilla/members') return jsonAnswer(200, await options.members(exchange.signal));
@@ -139,6 +139,11 @@ export function createRouter(options: RouterOptions): (asked: RouteRequest) => R
     const answer = download ?? pathAnswer;
     return { attributes, apiVersion: '', isLongRunning: answer === download, isMutating: false, width: 1, answer };
   };
+}
+
+async function scrape(metrics: Metrics, { request }: Exchange): Promise<Answer> {
+  if (!prefersProtobuf(request.headers.accept)) return metricsAnswer(await metrics.text());
+  return { code: 200, headers: { 'content-type': protobufExpositionType }, body: await metrics.protobuf() };
 }
 
 function metricsAnswer(body: string): Answer {

@@ -155,7 +155,7 @@ function settingsOf(options: ApiServerOptions): Settings {
     clock,
     randomness: options.randomness ?? systemRandomness,
     logger: options.logger ?? silentLogger,
-    metrics: new Metrics(),
+    metrics: new Metrics(undefined, { isNative: true }),
     memory: new ClientMemory(clock, options.clientMemoryBytes),
   };
 }

@@ -2,6 +2,17 @@
 
 export type Labels = Readonly<Record<string, string>>;
 
+/** The resolution of native histograms: each doubling of the value has 2³ buckets, so a bucket is 9 % wide. */
+export const sparseSchema = 3;
+/** Values up to this one count as zero in a native histogram. */
+export const sparseZeroThreshold = 2 ** -128;
+
+/** The buckets of a native histogram. Bucket `i` ends at `2 ** (i / 2 ** sparseSchema)`. */
+export interface SparseBuckets {
+  zeroCount: number;
+  readonly counts: Map<number, number>;
+}
+
 export interface Sample {
   /** A suffix for the metric's name, such as `_bucket`. */
   readonly suffix?: string;
@@ -9,6 +20,8 @@ export interface Sample {
   /** For a bucket of a histogram, the value of the label `le`, which is not part of `labels`. */
   readonly bound?: string;
   readonly value: number;
+  /** For the `_count` of a histogram, its native buckets. The text format has no place for them. */
+  readonly sparse?: SparseBuckets | undefined;
   /** The sample's timestamp, in milliseconds since the epoch. Default: the time of the scrape. */
   readonly atMs?: number;
 }

@@ -15,4 +15,5 @@ export {
   exponentialBuckets,
 } from './metrics.ts';
 export { buildInfo, processMetrics } from './process-metrics.ts';
+export { prefersProtobuf, protobufExpositionType } from './protobuf-exposition.ts';
 export { type QueueObserver, type WorkQueueMetrics, workQueueMetrics } from './work-queue-metrics.ts';

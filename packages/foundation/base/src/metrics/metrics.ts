@@ -2,7 +2,17 @@
  * A metrics registry for one component. A series is created on first use, and recording a value only increments
  * numbers. All other work happens at scrape time, and there are no timers. See docs/internals/dependencies.md.
  */
-import { type Labels, type Metric, type Sample, boundText, formatExposition } from './exposition.ts';
+import {
+  type Labels,
+  type Metric,
+  type Sample,
+  type SparseBuckets,
+  boundText,
+  formatExposition,
+  sparseSchema,
+  sparseZeroThreshold,
+} from './exposition.ts';
+import { formatProtobufExposition } from './protobuf-exposition.ts';
 
 /**
  * Formatting details that the Prometheus text format does not prescribe. A component must never change its layout:
@@ -61,9 +71,11 @@ export class Distribution {
    */
   #counts: number[] = [];
   #sum = 0;
+  readonly #sparse: SparseBuckets | undefined;
 
-  constructor(bounds: readonly number[]) {
+  constructor(bounds: readonly number[], { isNative = false } = {}) {
     this.#bounds = bounds;
+    this.#sparse = isNative ? { zeroCount: 0, counts: new Map() } : undefined;
   }
 
   observe(value: number): void {
@@ -73,6 +85,11 @@ export class Distribution {
       this.#counts = Array.from({ length: bucket + 1 }, (_, i) => this.#counts[i] ?? 0);
     this.#counts[bucket] = (this.#counts[bucket] ?? 0) + 1;
     this.#sum += value;
+    if (!this.#sparse) return;
+    if (value > sparseZeroThreshold) {
+      const index = Math.ceil(Math.log2(value) * 2 ** sparseSchema) | 0;
+      this.#sparse.counts.set(index, (this.#sparse.counts.get(index) ?? 0) + 1);
+    } else this.#sparse.zeroCount++;
   }
 
   get isUnused(): boolean {
@@ -85,7 +102,11 @@ export class Distribution {
       count += this.#counts[i] ?? 0;
       return { suffix: '_bucket', labels, bound: layout.boundText(bound), value: count };
     });
-    return [...buckets, { suffix: '_sum', labels, value: this.#sum }, { suffix: '_count', labels, value: count }];
+    return [
+      ...buckets,
+      { suffix: '_sum', labels, value: this.#sum },
+      { suffix: '_count', labels, value: count, sparse: this.#sparse },
+    ];
   }
 }
 
@@ -125,10 +146,15 @@ export class Metrics {
   /** For each metric, a function that deletes its series with the given label values. */
   readonly #deleters: ((labels: Labels) => void)[] = [];
   readonly #layout: Layout;
+  readonly #isNative: boolean;
 
-  /** @param layout the output formatting. Default: the layout of the Prometheus Go client. */
-  constructor(layout: Layout = goLayout) {
+  /**
+   * @param layout the output formatting. Default: the layout of the Prometheus Go client.
+   * @param options.isNative whether histograms also keep native buckets, which only `protobuf` exports
+   */
+  constructor(layout: Layout = goLayout, { isNative = false } = {}) {
     this.#layout = layout;
+    this.#isNative = isNative;
   }
 
   counter<const Names extends readonly string[] = []>(options: MetricOptions<Names>): Family<Tally, Names> {
@@ -140,7 +166,7 @@ export class Metrics {
   }
 
   histogram<const Names extends readonly string[] = []>(options: HistogramOptions<Names>): Family<Distribution, Names> {
-    return this.#family('histogram', options, () => new Distribution(options.buckets));
+    return this.#family('histogram', options, () => new Distribution(options.buckets, { isNative: this.#isNative }));
   }
 
   collect(collector: Collector): void {
@@ -154,11 +180,18 @@ export class Metrics {
 
   /** Returns all metrics in the Prometheus text format. Rejects if any collector fails. */
   async text(): Promise<string> {
-    const collected = await Promise.all(this.#collectors.map(async (collect) => collect()));
-    return collected
-      .flat()
+    return (await this.#collected())
       .map((metric) => formatExposition([metric], this.#layout))
       .join(this.#layout.metricSeparator);
+  }
+
+  /** Returns all metrics in the Prometheus protobuf format. Rejects if any collector fails. */
+  async protobuf(): Promise<Buffer> {
+    return formatProtobufExposition(await this.#collected());
+  }
+
+  async #collected(): Promise<readonly Metric[]> {
+    return (await Promise.all(this.#collectors.map(async (collect) => collect()))).flat();
   }
 
   #family<Series extends Tally | Distribution, Names extends readonly string[]>(
