@@ -225,7 +225,8 @@ export {
 } from './units/quantity.ts';
 export type { QuantityNotation, Quantity } from './units/quantity.ts';
 export { attributesClassNamesOf, isCounted, isInScope, missingForQuota } from './quota/scopes.ts';
-export { countsTowards, quotaUsage } from './quota/usage.ts';
+export { type DeviceContext, claimedPodName } from './quota/devices.ts';
+export { countsTowards, isResourceClaims, quotaUsage } from './quota/usage.ts';
 export { nameAlphabet, generatedName } from './random-name.ts';
 export {
   bindingModel,

@@ -3,6 +3,7 @@ import {
   type Pod,
   type ResourceQuota,
   configMaps,
+  deviceClasses,
   events,
   persistentVolumeClaims,
   persistentVolumes,
@@ -10,7 +11,8 @@ import {
   resourceQuotas,
 } from '@flotilla/api';
 import t from 'tap';
-import { startCluster } from './support/cluster.ts';
+import { clusterWith, startCluster } from './support/cluster.ts';
+import { createClaim } from './support/devices.ts';
 
 const at = { namespace: 'default', name: 'q' };
 
@@ -104,4 +106,23 @@ t.test('a PVC counts in the quota of its old VolumeAttributesClass until the vol
   const modified = await claims.get(at);
   await claims.updateStatus({ ...modified, status: { ...modified.status, currentVolumeAttributesClassName: 'slow' } });
   t.same(await used(), ['slow']);
+});
+
+t.test("a ResourceQuota counts a claim's devices as an extended resource from when their class backs it", async (t) => {
+  const { client, clock } = await clusterWith(t, ['resourcequota-controller']);
+  const [devices, gpus] = ['gpu.deviceclass.resource.k8s.io/devices', 'requests.example.com/gpu'];
+  const used = async () => {
+    await clock.advance(3000);
+    return (await client.resource(resourceQuotas).get(at)).status?.used;
+  };
+  await createClaim(client);
+  await client
+    .resource(resourceQuotas)
+    .create({ apiVersion: 'v1', kind: 'ResourceQuota', metadata: at, spec: { hard: { [devices]: '2', [gpus]: '2' } } });
+  t.strictSame(await used(), { [devices]: '1', [gpus]: '0' });
+  const { apiVersion, kind } = deviceClasses;
+  await client
+    .resource(deviceClasses)
+    .create({ apiVersion, kind, metadata: { name: 'gpu' }, spec: { extendedResourceName: 'example.com/gpu' } });
+  t.strictSame(await used(), { [devices]: '1', [gpus]: '1' });
 });

@@ -1,16 +1,41 @@
 /**
  * Computes how much quota an object uses. Every object counts as 1 under a name such as `count/deployments.apps`, and
- * some core objects also count under a legacy name such as `pods`. Pods, Services and PersistentVolumeClaims also use
+ * some core objects also count under a legacy name such as `pods`. Pods, Services and both kinds of claims also use
  * the resources that they request.
  */
-import { type Amounts, parseAmounts, combineAmounts, maxQuantity, toResourceList } from '../amounts.ts';
-import type { Container, KubeObject, PersistentVolumeClaim, Pod, PodSpec, ResourceList, Service } from '../object.ts';
+import {
+  type Amounts,
+  addAmounts,
+  subtractAmounts,
+  parseAmounts,
+  combineAmounts,
+  maxQuantity,
+  toResourceList,
+} from '../amounts.ts';
+import type {
+  Container,
+  KubeObject,
+  PersistentVolumeClaim,
+  Pod,
+  PodSpec,
+  resourceV1,
+  ResourceList,
+  Service,
+} from '../object.ts';
 import { isBatchResource } from '../pod/qos.ts';
 import { isFinished } from '../pod/phase.ts';
 import { podResources } from '../pod/total-requests.ts';
 import { type Quantity, compareQuantities, parseQuantity } from '../units/quantity.ts';
 import type { Resource } from '../resource.ts';
 import { isExtended, isHugePages } from '../validation/resource-names.ts';
+import {
+  type DeviceContext,
+  backedResources,
+  countDevices,
+  devicesOfClassSuffix,
+  implicitResourcePrefix,
+  payingPod,
+} from './devices.ts';
 
 type Named = Pick<Resource, 'group' | 'plural'>;
 
@@ -44,17 +69,22 @@ function countName({ group, plural }: Named): string {
     : `count/${plural}.${group}`;
 }
 
+export function isResourceClaims({ group, plural }: Named): boolean {
+  return plural === 'resourceclaims' && group === 'resource.k8s.io';
+}
+
 /** Returns true if objects of `resource` count toward the quota entry `name`, such as `requests.cpu`. */
 export function countsTowards(resource: Named, name: string): boolean {
   if (name === countName(resource)) return true;
   const { group, plural } = resource;
+  const asked = name.startsWith('requests.') ? name.slice('requests.'.length) : '';
+  const isDevice = isExtended(asked) || asked.startsWith(implicitResourcePrefix);
+  if (isResourceClaims(resource)) return isDevice || name.endsWith(devicesOfClassSuffix);
   if (group !== '') return false;
   if (name === plural) return plainlyCounted.has(plural);
   switch (plural) {
-    case 'pods': {
-      const asked = name.startsWith('requests.') ? name.slice('requests.'.length) : '';
-      return ofPods.has(name) || isHugePages(name) || isHugePages(asked) || isExtended(asked) || isBatchResource(asked);
-    }
+    case 'pods':
+      return ofPods.has(name) || isHugePages(name) || isHugePages(asked) || isDevice || isBatchResource(asked);
     case 'services':
       return name === 'services.loadbalancers' || name === 'services.nodeports';
     case 'persistentvolumeclaims':
@@ -68,15 +98,33 @@ export function countsTowards(resource: Named, name: string): boolean {
  * Returns the amounts that an object consumes, by quota resource name.
  * @param nowMs the current time. A terminating pod whose grace period has expired no longer uses compute quota, because
  *   its node may be lost.
+ * @param devices what a ResourceClaim's usage depends on. Without it, no device counts as an extended resource.
  */
-export function quotaUsage(resource: Named, object: KubeObject, nowMs: number): Amounts {
+export function quotaUsage(resource: Named, object: KubeObject, nowMs: number, devices?: DeviceContext): Amounts {
   const usage = new Map([[countName(resource), one]]);
+  if (isResourceClaims(resource))
+    return new Map([...usage, ...ofDevices(object as resourceV1.ResourceClaim, nowMs, devices)]);
   const { group, plural } = resource;
   if (group !== '') return usage;
   if (plural === 'pods') return new Map([...usage, ...ofPod(object as Pod, nowMs)]);
   if (plainlyCounted.has(plural)) usage.set(plural, one);
   if (plural === 'services') return new Map([...usage, ...ofService(object as Service)]);
   return plural === 'persistentvolumeclaims' ? new Map([...usage, ...ofClaim(object as PersistentVolumeClaim)]) : usage;
+}
+
+function ofDevices(claim: resourceV1.ResourceClaim, nowMs: number, context: DeviceContext | undefined): Amounts {
+  const byClass = [...countDevices(claim)];
+  const own = new Map(byClass.map(([name, count]) => [name + devicesOfClassSuffix, times(count)]));
+  if (!context) return own;
+  const backed = byClass.flatMap(([name, count]) =>
+    backedResources(name, context).map((resource) => new Map([[`requests.${resource}`, times(count)]])),
+  );
+  const pod = payingPod(claim, context);
+  const unpaid = subtractAmounts(
+    backed.reduce<Amounts>((sum, more) => addAmounts(sum, more), new Map()),
+    new Map(pod && ofPod(pod, nowMs)),
+  );
+  return new Map([...own, ...[...unpaid].filter(([, { nanos }]) => nanos > 0n)]);
 }
 
 function ofPod(pod: Pod, nowMs: number): Iterable<readonly [string, Quantity]> {

@@ -3,6 +3,7 @@
  * controller runs here, so the tests initialize each quota's status themselves, with the hard limits and zero usage.
  */
 import { setTimeout } from 'node:timers/promises';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { type Response, startCluster } from '../support/cluster.ts';
 import { configMap, pod, service } from '../support/objects.ts';
@@ -174,5 +175,60 @@ t.test(
     t.match(refusal(await client.create(`${path}/pods`, container({}))), /exceeded quota/u);
     await other.remove(`${path}/resourcequotas/q`);
     t.equal(refusal(await client.create(`${path}/pods`, container({}))), 'accepted');
+  },
+);
+
+t.test(
+  'the devices of a ResourceClaim count under their class, and as the extended resource that the class backs',
+  async (t) => {
+    const [devices, gpus] = ['gold.deviceclass.resource.k8s.io/devices', 'requests.example.com/gpu'];
+    const { path, used } = await limited('devices', { [devices]: '9', [gpus]: '4' });
+    const api = '/apis/resource.k8s.io/v1';
+    await client.create(`${api}/deviceclasses`, {
+      metadata: { name: 'gold' },
+      spec: { extendedResourceName: 'example.com/gpu' },
+    });
+    const gold = (count: number) => ({ deviceClassName: 'gold', count });
+    const claim = async (metadata: object, request: object): Promise<string> =>
+      refusal(
+        await client.create(`${api}/namespaces/devices/resourceclaims`, {
+          metadata,
+          spec: { devices: { requests: [{ name: 'a', ...request }] } },
+        }),
+      );
+    t.equal(
+      await claim(
+        { name: 'either' },
+        {
+          firstAvailable: [
+            { name: 'a', ...gold(2) },
+            { name: 'b', ...gold(1) },
+          ],
+        },
+      ),
+      'accepted',
+    );
+    t.match(
+      await claim({ name: 'all' }, { exactly: { deviceClassName: 'gold', allocationMode: 'All' } }),
+      `requested: ${devices}=32`,
+    );
+    t.strictSame(await used(), { [devices]: '2', [gpus]: '2' });
+
+    const resources = { limits: { 'example.com/gpu': '2' } };
+    const user = await client.create(
+      `${path}/pods`,
+      pod('user', { containers: [{ name: 'main', image: 'none', resources }] }),
+    );
+    const ofPod = {
+      annotations: { 'resource.kubernetes.io/extended-resource-claim': 'true' },
+      ownerReferences: [{ apiVersion: 'v1', kind: 'Pod', name: 'user', uid: user.json.metadata.uid, controller: true }],
+    };
+    t.equal(await claim({ name: 'first', ...ofPod }, { exactly: gold(2) }), 'accepted', 'the pod has paid for it');
+    await until(
+      async () =>
+        (await client.get(`${api}/namespaces/devices/resourceclaims?resourceVersion=0`)).json.items.length === 2,
+    );
+    t.match(await claim({ name: 'second', ...ofPod }, { exactly: gold(2) }), `requested: ${gpus}=2`);
+    t.strictSame(await used(), { [devices]: '4', [gpus]: '4' });
   },
 );

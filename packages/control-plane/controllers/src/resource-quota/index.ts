@@ -15,9 +15,11 @@ import {
   canonicalQuantity,
   deepEqual,
   subtractAmounts,
+  deviceClasses,
   events,
   isInScope,
   quotaUsage,
+  resourceClaims,
   resourceQuotas,
 } from '@flotilla/api';
 import { type ResourceType, isNotFound, keyOf } from '@flotilla/api-client';
@@ -48,12 +50,18 @@ export const resourceQuotaController: ControllerDefinition = {
   name: 'resourcequota-controller',
   serviceAccount: 'resourcequota-controller',
   workers: 5,
-  reads: [resourceQuotas],
+  reads: [resourceQuotas, deviceClasses],
   readsEverything: true,
   register(context) {
     const { atEnd, caches, clock, enqueueOn, everyResource, queue } = context;
     const quotas = caches.of(resourceQuotas);
     enqueueOn(resourceQuotas, (quota, change) => (change === 'deleted' ? [] : [keyOf(quota)]));
+    enqueueOn(deviceClasses, () =>
+      quotas
+        .list()
+        .filter((quota) => quotaLimitsResource(quota, resourceClaims))
+        .map(keyOf),
+    );
 
     const enqueueQuotas = (
       type: ResourceType,
@@ -90,7 +98,7 @@ export const resourceQuotaController: ControllerDefinition = {
         type,
         objects: cache.inNamespace(quota.metadata.namespace),
       }));
-      const status = countedStatus(quota, counted, clock.wallMs());
+      const status = countedStatus(quota, counted, { nowMs: clock.wallMs(), classes: caches.of(deviceClasses).list() });
       if (quotaLimitsResource(quota, events)) {
         const dueInMs = (eventsCountedAtMs.get(key) ?? -Infinity) + recountEventsEveryMs - clock.monotonicMs();
         // Until the next recount of Events is due, use the Event count that the API server maintains in the quota's
@@ -113,7 +121,7 @@ export const resourceQuotaController: ControllerDefinition = {
 };
 
 async function recount(context: ControllerContext, { metadata }: ResourceQuota, signal: AbortSignal): Promise<void> {
-  const { client, clock } = context;
+  const { caches, client, clock } = context;
   const { namespace } = metadata;
   const quota = await readLive(client.resource(resourceQuotas), metadata, signal);
   if (!quota) return;
@@ -125,7 +133,7 @@ async function recount(context: ControllerContext, { metadata }: ResourceQuota, 
       return { type, objects: items };
     }),
   );
-  const status = countedStatus(quota, counted, clock.wallMs());
+  const status = countedStatus(quota, counted, { nowMs: clock.wallMs(), classes: caches.of(deviceClasses).list() });
   if (isCounted(quota, status)) return;
   await client.resource(resourceQuotas).updateStatus({ ...quota, status }, { signal });
 }

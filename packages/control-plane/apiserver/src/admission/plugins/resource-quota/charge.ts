@@ -1,6 +1,7 @@
 /** Computes how the usage of a ResourceQuota changes when an object in its namespace is created, updated or deleted. */
 import {
   type Amounts,
+  type DeviceContext,
   type KubeObject,
   type Resource,
   type ResourceQuota,
@@ -22,17 +23,22 @@ export interface ObjectChange {
   /** The object after the write. Undefined if the object is being deleted. */
   readonly after: KubeObject | undefined;
   readonly nowMs: number;
+  /** Set if the object is a ResourceClaim. */
+  readonly devices: DeviceContext | undefined;
 }
 
 /**
  * Returns the amounts that a change adds to the quota's usage. Negative amounts lower the usage. The result is empty if
  * the change does not affect the quota.
  */
-export function computeQuotaCharge(quota: ResourceQuota, { resource, before, after, nowMs }: ObjectChange): Amounts {
+export function computeQuotaCharge(
+  quota: ResourceQuota,
+  { resource, before, after, nowMs, devices }: ObjectChange,
+): Amounts {
   const { hard = {} } = quota.status ?? {};
   const share = (object: KubeObject | undefined): Amounts => {
     if (!object || !isInScope(quota, resource, object)) return new Map();
-    return new Map([...quotaUsage(resource, object, nowMs)].filter(([name]) => Object.hasOwn(hard, name)));
+    return new Map([...quotaUsage(resource, object, nowMs, devices)].filter(([name]) => Object.hasOwn(hard, name)));
   };
   return subtractAmounts(share(after), share(before));
 }
@@ -64,7 +70,10 @@ export function whyQuotaCannotCount(
 export function chargeQuota(quota: ResourceQuota, charge: Amounts): ResourceQuota | string {
   const { status } = quota;
   const [hard, used] = [parseAmounts(status?.hard), parseAmounts(status?.used)];
-  const next = addAmounts(used, charge);
+  // A claim may be refunded more than it was charged, if its pod or class has changed since. The controller corrects that.
+  const next = new Map(
+    [...addAmounts(used, charge)].map(([name, sum]) => [name, sum.nanos < 0n ? { ...sum, nanos: 0n } : sum]),
+  );
   const exceeded = [...charge].flatMap(([name, { nanos }]) => {
     const [sum, limit] = [next.get(name), hard.get(name)];
     return nanos > 0n && sum && limit && compareQuantities(sum, limit) > 0 ? [name] : [];

@@ -7,7 +7,18 @@
  * Within one API server, writes to a namespace's quotas are serialized, so only other API servers can make the
  * transaction's compare fail.
  */
-import { type ResourceQuota, isCounted, resourceQuotas } from '@flotilla/api';
+import {
+  type DeviceContext,
+  type resourceV1,
+  type ResourceQuota,
+  claimedPodName,
+  deviceClasses,
+  isCounted,
+  isResourceClaims,
+  pods,
+  resourceClaims,
+  resourceQuotas,
+} from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { Operation } from '@flotilla/store-client';
 import { encodeStored } from '../../../cache/version.ts';
@@ -96,7 +107,8 @@ export function resourceQuota(clock: Clock, limited: readonly LimitedResource[] 
         if (missing !== undefined) throw admissionRejection(attributes, missing);
       }
       if (quotas.length === 0) return undefined;
-      const change = { resource: kind.resource, before: current, after, nowMs: clock.wallMs() };
+      const devices = isResourceClaims(kind) ? await readDeviceContext(attributes, cluster) : undefined;
+      const change = { resource: kind.resource, before: current, after, nowMs: clock.wallMs(), devices };
       for (const { quota } of quotas) {
         const problem = whyQuotaCannotCount(quota, change);
         if (problem !== undefined) throw admissionRejection(attributes, problem);
@@ -113,6 +125,20 @@ export function resourceQuota(clock: Clock, limited: readonly LimitedResource[] 
       }
       return reservation;
     },
+  };
+}
+
+async function readDeviceContext(
+  { object, namespace }: AdmissionAttributes,
+  cluster: ClusterReader,
+): Promise<DeviceContext> {
+  const podName = claimedPodName(object as resourceV1.ResourceClaim);
+  const pod = podName === undefined ? undefined : await cluster.get(pods, podName, namespace);
+  const claims = pod ? await cluster.list(resourceClaims, namespace) : [];
+  return {
+    classes: await cluster.list(deviceClasses),
+    claims,
+    findPod: (name) => (name === podName ? pod : undefined),
   };
 }
 
