@@ -9,12 +9,14 @@ import {
   type KubeObject,
   apiServices,
   configMaps,
+  customResourceDefinitions,
   deployments,
   endpointSlices,
   horizontalPodAutoscalers,
   pods,
   secrets,
   services,
+  storageVersionMigrations,
 } from '@flotilla/api';
 import { type ApiClient, type ResourceType, unlessNotFound } from '@flotilla/api-client';
 import { openRestConnection } from '@flotilla/api-client/rest';
@@ -139,3 +141,29 @@ t.test(
     t.equal((await admin.resource(deployments).get(at('web'))).spec.replicas, 3);
   },
 );
+
+t.test('a StorageVersionMigration rewrites the objects of an older version, which can then be removed', async (t) => {
+  await runControllers(t, 'storage-version-migrator-controller');
+  const [group, plural, name] = ['migrated.example.com', 'notes', 'notes.migrated.example.com'];
+  const schema = { openAPIV3Schema: { type: 'object' } };
+  const versionsWith = (stored: string) =>
+    ['v1', 'v2'].map((one) => ({ name: one, served: true, storage: one === stored, schema }));
+  const spec = { group, scope: 'Namespaced', names: { plural, kind: 'Note' }, versions: versionsWith('v1') };
+  await create(customResourceDefinitions, { name }, { spec });
+  const notes = { group, version: 'v2', plural, kind: 'Note', namespaced: true };
+  await until('the kind is served', async () => (await unlessNotFound(admin.resource(notes).list())) !== undefined);
+  const old = await create(notes, at('old'));
+  const definitions = admin.resource(customResourceDefinitions);
+  const setVersions = (versions: readonly object[]) =>
+    definitions.patch({ name }, { type: 'application/merge-patch+json', body: { spec: { versions } } });
+  await setVersions(versionsWith('v2'));
+  await t.rejects(setVersions(versionsWith('v2').slice(1)), /storedVersions/u);
+
+  await create(storageVersionMigrations, { name: 'notes' }, { spec: { resource: { group, resource: plural } } });
+  await until('the migration has succeeded', async () => {
+    const { status } = await admin.resource(storageVersionMigrations).get({ name: 'notes' });
+    return status?.conditions?.some(({ type }) => type === 'Succeeded') === true;
+  });
+  t.not((await admin.resource(notes).get(at('old'))).metadata.resourceVersion, old.metadata.resourceVersion);
+  t.same((await setVersions(versionsWith('v2').slice(1))).status?.storedVersions, ['v2']);
+});

@@ -5,7 +5,7 @@ import { admissionPolicyStatusController } from './admission-policy-status/index
 import { attachDetachController } from './attach-detach/index.ts';
 import { bootstrapSigner } from './bootstrap-signer/index.ts';
 import { certificateApprovingController } from './certificate-approving/index.ts';
-import { certificateRequestCleaner } from './certificate-request-cleaner/index.ts';
+import { certificateRequestCleaner, podCertificateRequestCleaner } from './certificate-request-cleaner/index.ts';
 import { certificateSigningController } from './certificate-signing/index.ts';
 import { cloudNodeLifecycleController } from './cloud-node-lifecycle/index.ts';
 import { cloudNodeController } from './cloud-node/index.ts';
@@ -43,8 +43,10 @@ import { serviceAccountTokenController } from './service-account-token/index.ts'
 import { serviceAccountController } from './service-account/index.ts';
 import { serviceCidrController } from './service-cidr/index.ts';
 import { statefulSetController } from './stateful-set/index.ts';
+import { storageVersionMigrator } from './storage-version-migrator/index.ts';
 import { taintEvictionController } from './taint-eviction/index.ts';
 import { tokenCleaner } from './token-cleaner/index.ts';
+import { trustBundlePublisher } from './trust-bundle-publisher/index.ts';
 import { ttlAfterFinishedController } from './ttl-after-finished/index.ts';
 import { volumeBinder } from './volume-binder/index.ts';
 import { volumeExpander } from './volume-expander/index.ts';
@@ -96,11 +98,14 @@ export const allControllers: readonly ControllerDefinition[] = [
   serviceAccountTokenController,
   legacyTokenCleaner,
   rootCaPublisher,
+  trustBundlePublisher,
+  storageVersionMigrator,
   clusterRoleAggregationController,
   admissionPolicyStatusController,
   certificateApprovingController,
   certificateSigningController,
   certificateRequestCleaner,
+  podCertificateRequestCleaner,
   tokenCleaner,
   bootstrapSigner,
   nodeIdentityController,
@@ -133,11 +138,8 @@ export function chosenControllers(specs: readonly string[]): readonly Controller
  * `-route`, but may not enable them.
  */
 const absentControllers = [
-  'kube-apiserver-serving-clustertrustbundle-publisher-controller',
   'node-route-controller',
-  'podcertificaterequest-cleaner-controller',
   'selinux-warning-controller',
-  'storage-version-migrator-controller',
   'storageversion-garbage-collector-controller',
 ];
 

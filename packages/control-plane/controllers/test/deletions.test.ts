@@ -278,3 +278,25 @@ t.test(
     t.same(await names(cluster, volumeAttributesClasses), []);
   },
 );
+
+t.test('a bound PVC has the condition Unused since its last pod finished', async (t) => {
+  const cluster = await clusterWith(t, ['pvc-protection']);
+  const { client, clock } = cluster;
+  const claims = client.resource(persistentVolumeClaims);
+  const unused = async () => {
+    await clock.advance(60_000);
+    return (await claims.get(at('claim'))).status?.conditions?.find(({ type }) => type === 'Unused');
+  };
+  const claim = await create(cluster, persistentVolumeClaims, at('claim'), { spec: claimSpec });
+  t.equal(await unused(), undefined);
+  await claims.updateStatus({ ...claim, status: { phase: 'Bound' } });
+  t.match(await unused(), { status: 'True', reason: 'NoPodsUsingPVC' });
+  const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'claim' } }];
+  const pod = await create(cluster, pods, at('user'), { spec: { containers: [{ name: 'a', image: 'a' }], volumes } });
+  t.match(await unused(), { status: 'False', reason: 'PodUsingPVC' });
+  const finishedMs = clock.wallMs();
+  await client.resource(pods).updateStatus({ ...pod, status: { phase: 'Succeeded' } });
+  const { status, lastTransitionTime = '' } = (await unused()) ?? {};
+  t.equal(status, 'True');
+  t.ok(Math.abs(Date.parse(lastTransitionTime) - finishedMs) < 2000);
+});

@@ -1,6 +1,7 @@
 /** Tests the lifecycle of ResourceClaims, and the eviction of pods whose devices are tainted. */
 import {
   type Pod,
+  deviceTaintRules,
   isControlledBy,
   isTerminating,
   pods,
@@ -241,5 +242,46 @@ t.test(
     await putSlice(client, [], { generation: 2 });
     t.same(await evictedAfter(cluster, 100), [], 'the newer generation of the pool has no taint');
     t.same(await readEvents(cluster, 'DeviceTaintManagerEviction'), ['Pod web: Cancelling deletion']);
+  },
+);
+
+function putRule({ client }: Cluster, effect: string, deviceSelector?: v1.DeviceTaintSelector): Promise<unknown> {
+  const { apiVersion, kind } = deviceTaintRules;
+  const body = { apiVersion, kind, metadata: { name: 'fan' }, spec: { deviceSelector, taint: { ...broken, effect } } };
+  return client.resource(deviceTaintRules).patch(body.metadata, { type: 'application/apply-patch+yaml', body });
+}
+
+async function progress({ client }: Cluster): Promise<string> {
+  const [condition] = (await client.resource(deviceTaintRules).get({ name: 'fan' })).status?.conditions ?? [];
+  return `${condition?.status} ${condition?.reason}: ${condition?.message}`;
+}
+
+t.test('a DeviceTaintRule with the effect None evicts nothing, and says what it would evict', async (t) => {
+  const cluster = await withUser(t);
+  await putSlice(cluster.client, []);
+  await putRule(cluster, 'None', {});
+  t.same(await evictedAfter(cluster, 60), []);
+  t.match(
+    await progress(cluster),
+    'False NoEffect: 1 published device selected. 1 allocated device selected. 1 pod would be evicted in 1 namespace if',
+  );
+});
+
+t.test(
+  'a DeviceTaintRule evicts only from the devices that it selects, counting from when it got NoExecute',
+  async (t) => {
+    const cluster = await withUser(t, [forSeconds(60)]);
+    for (const selector of [undefined, { pool: 'pool', device: 'gpu-1' }]) {
+      await putRule(cluster, 'NoExecute', selector);
+      t.same(await evictedAfter(cluster, 100), []);
+      t.equal(await progress(cluster), 'False NotStarted: ');
+    }
+    await putRule(cluster, 'NoSchedule', { pool: 'pool' });
+    t.same(await evictedAfter(cluster, 100), []);
+    await putRule(cluster, 'NoExecute', { pool: 'pool' });
+    t.same(await evictedAfter(cluster, 55), []);
+    t.equal(await progress(cluster), 'True PodsPendingEviction: 1 pod needs to be evicted in 1 namespace.');
+    t.same(await evictedAfter(cluster, 20), ['web']);
+    t.equal(await progress(cluster), 'False Completed: 1 pod evicted since starting the controller.');
   },
 );

@@ -9,3 +9,9 @@
 
 - reason: They need a feature gate that is off by default.
   labels: [Feature:OffByDefault]
+
+- reason: They need the feature gates StorageVersionAPI and CBORServingAndStorage, which are off by default.
+  labels: [Feature:StorageVersionAPI, Feature:CBOR]
+
+- reason: It asserts the names of kube-apiserver's start-up hooks.
+  tests: [health handlers should contain necessary checks]

@@ -112,12 +112,6 @@ const rows: readonly Row[] = [
     ['metadata.finalizers', ['a/a', 'a/z', 'a/b']],
   ],
   [
-    'the resize subresource rejects a pod with pod-level resources',
-    objectOf('v1 Pod', { spec: { containers, resources: { requests: { cpu: '2' } } } }),
-    { verb: 'merge', subresource: 'resize', body: {} },
-    /pods with pod-level resources cannot be resized/u,
-  ],
-  [
     'a patch of the ephemeralcontainers subresource makes the writer the field manager of any field that it sends',
     pod,
     { verb: 'merge', subresource: 'ephemeralcontainers', body: { spec: { hostname: 'h' } } },

@@ -62,9 +62,9 @@ t.test(
 
     const denied = { type: 'Denied', status: 'True' };
     const refusal = 'CertificateSigningRequest.certificates.k8s.io "joe" is invalid: status.conditions: ';
-    t.equal(
+    t.match(
       (await decide([condition as object, denied])).json.message,
-      `${refusal}Invalid value: "Denied": Approved and Denied conditions are mutually exclusive`,
+      new RegExp(`^${refusal}Invalid value: .* must specify at most one of`, 'u'),
     );
     t.equal(
       (await decide([])).json.message,

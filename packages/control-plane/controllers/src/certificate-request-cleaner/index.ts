@@ -1,9 +1,15 @@
 /**
- * The controller that deletes CertificateSigningRequests an hour after they are issued, denied or failed, or after they
- * have been pending for a day.
+ * The controllers that delete old requests for certificates. A CertificateSigningRequest is deleted an hour after it is
+ * issued, denied or failed, or after it has been pending for a day. A PodCertificateRequest is deleted after 15 minutes.
  */
 import { X509Certificate } from 'node:crypto';
-import { type CertificateSigningRequest, certificateSigningRequests } from '@flotilla/api';
+import {
+  type CertificateSigningRequest,
+  type Kind,
+  type KubeObject,
+  certificateSigningRequests,
+  podCertificateRequests,
+} from '@flotilla/api';
 import { isConflict, isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
 
@@ -28,28 +34,43 @@ function certificateEndMs(certificate: string): number {
   return Date.parse(new X509Certificate(Buffer.from(certificate, 'base64')).validTo);
 }
 
+function cleaning<T extends KubeObject>(
+  kind: Kind<T>,
+  endMsOf: (request: T) => number,
+): Omit<ControllerDefinition, 'name'> {
+  return {
+    workers: 1,
+    reads: [kind],
+    register({ caches, client, clock, enqueueOn }) {
+      enqueueOn(kind, (request, change) => (change === 'deleted' ? [] : [keyOf(request)]));
+      return async (key, signal) => {
+        const request = caches.of(kind).get(key);
+        if (!request) return undefined;
+        const leftMs = endMsOf(request) - clock.wallMs();
+        if (leftMs > 0) return Number.isFinite(leftMs) ? { requeueAfterMs: leftMs } : undefined;
+        const { uid = '', resourceVersion } = request.metadata;
+        try {
+          const options = { preconditions: { uid, resourceVersion } };
+          await client.resource(kind).delete(request.metadata, options, { signal });
+        } catch (error) {
+          // NotFound and Conflict are ignored because they mean that another client deleted or changed the request first.
+          // The cache will deliver that change.
+          if (!isNotFound(error) && !isConflict(error)) throw error;
+        }
+        return undefined;
+      };
+    },
+  };
+}
+
 export const certificateRequestCleaner: ControllerDefinition = {
   name: 'certificatesigningrequest-cleaner-controller',
   serviceAccount: 'certificate-controller',
-  workers: 1,
-  reads: [certificateSigningRequests],
-  register({ caches, client, clock, enqueueOn }) {
-    enqueueOn(certificateSigningRequests, (request, change) => (change === 'deleted' ? [] : [keyOf(request)]));
-    return async (key, signal) => {
-      const request = caches.of(certificateSigningRequests).get(key);
-      if (!request) return undefined;
-      const leftMs = endMs(request) - clock.wallMs();
-      if (leftMs > 0) return Number.isFinite(leftMs) ? { requeueAfterMs: leftMs } : undefined;
-      const { uid = '', resourceVersion } = request.metadata;
-      try {
-        const options = { preconditions: { uid, resourceVersion } };
-        await client.resource(certificateSigningRequests).delete(request.metadata, options, { signal });
-      } catch (error) {
-        // NotFound and Conflict are ignored because they mean that another client deleted or changed the request first.
-        // The cache will deliver that change.
-        if (!isNotFound(error) && !isConflict(error)) throw error;
-      }
-      return undefined;
-    };
-  },
+  ...cleaning(certificateSigningRequests, endMs),
+};
+
+export const podCertificateRequestCleaner: ControllerDefinition = {
+  name: 'podcertificaterequest-cleaner-controller',
+  serviceAccount: 'podcertificaterequestcleaner',
+  ...cleaning(podCertificateRequests, ({ metadata }) => Date.parse(metadata.creationTimestamp ?? '') + hourMs / 4),
 };

@@ -1,22 +1,28 @@
 /**
  * The device taint eviction controller. It deletes a pod when one of the pod's devices has a NoExecute taint that its
  * ResourceClaim does not tolerate, or no longer tolerates. The toleration period is measured from the taint's
- * `timeAdded`, so a leader change does not restart it.
+ * `timeAdded`, so a leader change does not restart it. It also reports the progress of each DeviceTaintRule.
+ *
+ * A key with a slash is a pod, and a key without one is a rule.
  */
 import {
-  isFinished,
-  isTerminating,
+  type DeviceTaintRule,
+  type Pod,
+  deviceTaintRules,
+  findCondition,
   pods,
   resourceClaims,
   resourceSlices,
-  type resourceV1,
-  tolerates,
+  sameWhenStored,
 } from '@flotilla/api';
-import { keyOf } from '@flotilla/api-client';
-import type { Caches, Index } from '../caches/caches.ts';
-import type { ControllerDefinition } from '../framework/controller.ts';
+import { type Requeue, keyOf, unlessNotFound } from '@flotilla/api-client';
+import type { Caches } from '../caches/caches.ts';
+import { withCondition } from '../framework/conditions.ts';
+import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { markPod, removePod } from '../pod/removal.ts';
 import { type ResourceClaim, byResourceClaim, findResourceClaims } from '../resource-claim/claims-of-pod.ts';
+import { isEvictable, ruleCondition } from './rule-status.ts';
+import { allocatedTo, claimsByPool, evictionTimeMs, ruleEvictionTimeMs, selects, slicesByPool } from './taints.ts';
 
 const condition = {
   type: 'DisruptionTarget',
@@ -30,20 +36,32 @@ const event = { type: 'Normal', reason: 'DeviceTaintManagerEviction' } as const;
  * timer supports.
  */
 const waitMaxMs = 86_400_000;
+/** How often a rule's status is updated while it has pods to evict. Each update visits every claim. */
+const reportPeriodMs = 10_000;
+
+interface Term {
+  readonly context: ControllerContext;
+  /** The UIDs of the pods that will be evicted when their toleration period ends. */
+  readonly planned: Set<string>;
+  /** The UIDs of the pods that have been evicted, until they leave the cache. No pod is counted twice. */
+  readonly evicted: Set<string>;
+  readonly evictedCountByRuleUid: Map<string, number>;
+}
 
 export const deviceTaintEvictionController: ControllerDefinition = {
   name: 'device-taint-eviction-controller',
   serviceAccount: 'device-taint-eviction-controller',
   workers: 8,
-  reads: [pods, resourceClaims, resourceSlices],
-  register({ caches, client, clock, recorder, enqueueOn }) {
-    /** The UIDs of the pods that will be evicted when their toleration period ends. */
-    const planned = new Set<string>();
+  reads: [pods, resourceClaims, resourceSlices, deviceTaintRules],
+  register(context) {
+    const { caches, enqueueOn } = context;
+    const term: Term = { context, planned: new Set(), evicted: new Set(), evictedCountByRuleUid: new Map() };
     const usersOf = (claim: ResourceClaim): readonly string[] =>
       caches.of(pods).find(byResourceClaim, keyOf(claim)).map(keyOf);
     enqueueOn(pods, (pod, change) => {
-      if (change === 'deleted') planned.delete(pod.metadata.uid ?? '');
-      return byResourceClaim.valuesOf(pod).length > 0 ? [keyOf(pod)] : [];
+      if (byResourceClaim.valuesOf(pod).length === 0) return [];
+      if (change === 'deleted') for (const uids of [term.planned, term.evicted]) uids.delete(pod.metadata.uid ?? '');
+      return [keyOf(pod)];
     });
     enqueueOn(resourceClaims, usersOf);
     enqueueOn(resourceSlices, (slice) =>
@@ -52,75 +70,73 @@ export const deviceTaintEvictionController: ControllerDefinition = {
         .flatMap((pool) => caches.of(resourceClaims).find(claimsByPool, pool))
         .flatMap(usersOf),
     );
-
-    return async (key, signal) => {
-      const pod = caches.of(pods).get(key);
-      if (!pod?.spec.nodeName || isTerminating(pod) || isFinished(pod)) return undefined;
-      const uid = pod.metadata.uid ?? '';
-      const nowMs = clock.wallMs();
-      const inMs = Math.min(...findResourceClaims(caches, pod).map((claim) => evictionTimeMs(caches, claim))) - nowMs;
-      if (inMs === Infinity) {
-        if (planned.delete(uid)) recorder.record(pod, { ...event, message: 'Cancelling deletion' });
-        return undefined;
-      }
-      if (inMs > 0) {
-        planned.add(uid);
-        return { requeueAfterMs: Math.min(inMs, waitMaxMs) };
-      }
-      await markPod(client, { pod, condition, nowMs }, signal);
-      await removePod(client, pod, { graceSeconds: undefined, signal });
-      recorder.record(pod, { ...event, message: 'Marking for deletion' });
-      return undefined;
-    };
+    enqueueOn(
+      deviceTaintRules,
+      (rule, change) => {
+        if (change === 'deleted') term.evictedCountByRuleUid.delete(rule.metadata.uid ?? '');
+        const isSelected = (claim: ResourceClaim): boolean =>
+          allocatedTo(claim).some((device) => selects(rule, device));
+        return [keyOf(rule), ...caches.of(resourceClaims).list().filter(isSelected).flatMap(usersOf)];
+      },
+      {
+        matters: ({ metadata: old }, { metadata }) =>
+          old.generation !== metadata.generation || old.uid !== metadata.uid,
+      },
+    );
+    return (key, signal) => (key.includes('/') ? evictIfDue(term, key, signal) : reportOnRule(term, key, signal));
   },
 };
 
-type Allocated = resourceV1.DeviceRequestAllocationResult;
-
-const allocatedTo = ({ status }: ResourceClaim): readonly Allocated[] => status?.allocation?.devices?.results ?? [];
-const poolOf = ({ driver, pool }: Allocated): string => `${driver} ${pool}`;
-
-const slicesByPool: Index<resourceV1.ResourceSlice> = {
-  name: 'pool',
-  valuesOf: ({ spec }) => [`${spec.driver} ${spec.pool.name}`],
-};
-
-const claimsByPool: Index<ResourceClaim> = { name: 'pool', valuesOf: (claim) => allocatedTo(claim).map(poolOf) };
-
-/**
- * Returns the time at which the pods that use a ResourceClaim must be evicted, in milliseconds since the epoch. Returns
- * Infinity if no NoExecute taint ever requires an eviction.
- */
-function evictionTimeMs(caches: Caches, claim: ResourceClaim): number {
-  const times = allocatedTo(claim).flatMap((allocated) =>
-    taintsOf(caches, allocated)
-      .filter(({ effect }) => effect === 'NoExecute')
-      .map((taint) => (Date.parse(taint.timeAdded ?? '') || 0) + toleratedMs(taint, allocated)),
-  );
-  return Math.min(...times);
+function rulesAgainst(caches: Caches, pod: Pod): readonly DeviceTaintRule[] {
+  const claims = findResourceClaims(caches, pod);
+  return caches
+    .of(deviceTaintRules)
+    .list()
+    .filter((rule) => claims.some((claim) => ruleEvictionTimeMs(rule, claim) < Infinity));
 }
 
-/**
- * Returns the taints of an allocated device. Only the ResourceSlices of the pool's newest generation are considered,
- * because older slices are about to be removed.
- */
-function taintsOf(caches: Caches, allocated: Allocated): readonly resourceV1.DeviceTaint[] {
-  const slices = caches.of(resourceSlices).find(slicesByPool, poolOf(allocated));
-  const newest = Math.max(...slices.map(({ spec }) => spec.pool.generation));
-  return slices
-    .filter(({ spec }) => spec.pool.generation === newest)
-    .flatMap(({ spec }) => spec.devices?.find(({ name }) => name === allocated.device)?.taints ?? []);
+async function evictIfDue(term: Term, key: string, signal: AbortSignal): Promise<Requeue | undefined> {
+  const { context, planned, evicted, evictedCountByRuleUid: counts } = term;
+  const { caches, client, clock, queue, recorder } = context;
+  const pod = caches.of(pods).get(key);
+  const uid = pod?.metadata.uid ?? '';
+  if (!pod || !isEvictable(pod) || evicted.has(uid)) return undefined;
+  const nowMs = clock.wallMs();
+  const inMs = Math.min(...findResourceClaims(caches, pod).map((claim) => evictionTimeMs(caches, claim))) - nowMs;
+  if (inMs === Infinity) {
+    if (planned.delete(uid)) recorder.record(pod, { ...event, message: 'Cancelling deletion' });
+    return undefined;
+  }
+  const rules = rulesAgainst(caches, pod);
+  for (const rule of rules) queue.addAfter(keyOf(rule), reportPeriodMs);
+  if (inMs > 0) {
+    planned.add(uid);
+    return { requeueAfterMs: Math.min(inMs, waitMaxMs) };
+  }
+  await markPod(client, { pod, condition, nowMs }, signal);
+  await removePod(client, pod, { graceSeconds: undefined, signal });
+  if (caches.of(pods).get(key)?.metadata.uid === uid) evicted.add(uid);
+  for (const {
+    metadata: { uid: ruleUid = '' },
+  } of rules)
+    counts.set(ruleUid, (counts.get(ruleUid) ?? 0) + 1);
+  recorder.record(pod, { ...event, message: 'Marking for deletion' });
+  return undefined;
 }
 
-/**
- * Returns how long an allocation tolerates a taint, in milliseconds, based on the tolerations that the scheduler copied
- * into the allocation. A matching toleration without `tolerationSeconds` lasts forever. Otherwise the shortest period
- * applies. `tolerationSeconds` is honored only in a toleration whose effect is NoExecute.
- */
-function toleratedMs(taint: resourceV1.DeviceTaint, { tolerations = [] }: Allocated): number {
-  const seconds = tolerations
-    .filter((toleration) => tolerates([toleration], taint))
-    .map(({ effect, tolerationSeconds = Infinity }) => (effect === 'NoExecute' ? Number(tolerationSeconds) : Infinity));
-  if (seconds.includes(Infinity)) return Infinity;
-  return seconds.length === 0 ? 0 : Math.max(0, Math.min(...seconds)) * 1000;
+async function reportOnRule(
+  { context, evictedCountByRuleUid }: Term,
+  name: string,
+  signal: AbortSignal,
+): Promise<Requeue | undefined> {
+  const { caches, client, clock } = context;
+  const rule = caches.of(deviceTaintRules).get(name);
+  if (!rule) return undefined;
+  const old = findCondition(rule, 'EvictionInProgress');
+  if (old?.reason === 'NoEffect' && old.observedGeneration === rule.metadata.generation) return undefined;
+  const wanted = ruleCondition(caches, rule, evictedCountByRuleUid.get(rule.metadata.uid ?? '') ?? 0);
+  const reported = { ...rule, status: { conditions: withCondition(rule.status?.conditions, wanted, clock.wallMs()) } };
+  if (!sameWhenStored(deviceTaintRules, reported, rule))
+    await unlessNotFound(client.resource(deviceTaintRules).updateStatus(reported, { signal }));
+  return wanted.status === 'True' ? { requeueAfterMs: reportPeriodMs } : undefined;
 }

@@ -2,7 +2,7 @@
  * Decides the desired replica count of a HorizontalPodAutoscaler, and builds the status conditions that explain the
  * decision.
  */
-import type { autoscalingV2 } from '@flotilla/api';
+import { type autoscalingV2, findCondition } from '@flotilla/api';
 import type { Proposal, Unmeasured } from './proposals.ts';
 import { type Scaling, rateLimit, stabilizeRecommendation } from './scaling-rules.ts';
 
@@ -38,8 +38,13 @@ function condition(type: string, status: 'True' | 'False', reason: string, messa
  * Returns the decision if `minReplicas` and `maxReplicas` alone determine it, regardless of metrics. Otherwise returns
  * undefined.
  */
-export function decisionByBounds({ minReplicas = 1, maxReplicas }: Spec, current: number): Decision | undefined {
-  if (current === 0 && minReplicas !== 0) {
+export function decisionByBounds(
+  autoscaler: autoscalingV2.HorizontalPodAutoscaler,
+  current: number,
+): Decision | undefined {
+  const { minReplicas = 1, maxReplicas } = autoscaler.spec;
+  // A target that someone else scaled to zero is paused, and must stay so.
+  if (current === 0 && findCondition(autoscaler, 'ScaledToZero')?.status !== 'True') {
     const message = 'scaling is disabled since the replica count of the target is zero';
     return { replicas: 0, reason: '', conditions: [condition('ScalingActive', 'False', 'ScalingDisabled', message)] };
   }
@@ -86,6 +91,13 @@ export function decisionByLoad(
       limit,
     ],
   };
+}
+
+/** Returns the condition that records whether the autoscaler's last change took the target to zero. */
+export function zeroCondition(replicas: number): Condition {
+  return replicas === 0
+    ? condition('ScaledToZero', 'True', 'ScaledToZero', 'the HPA controller scaled the workload to zero')
+    : condition('ScaledToZero', 'False', 'NotScaledToZero', 'the HPA controller did not scale the workload to zero');
 }
 
 function stability(recommended: number, steady: number, current: number): Condition {

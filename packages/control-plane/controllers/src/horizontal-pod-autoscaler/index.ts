@@ -3,7 +3,14 @@
  * through its `scale` subresource. The scaling history is kept in memory for one leadership term only, so a new leader
  * starts from the target's current replica count.
  */
-import { type Scale, type autoscalingV2, horizontalPodAutoscalers, pods, scalingBehavior } from '@flotilla/api';
+import {
+  type Scale,
+  type autoscalingV2,
+  findCondition,
+  horizontalPodAutoscalers,
+  pods,
+  scalingBehavior,
+} from '@flotilla/api';
 import {
   type ServedResource,
   isConflict,
@@ -17,7 +24,7 @@ import { errorMessageOf } from '@flotilla/base';
 import { qualifiedResourceName } from '../caches/caches.ts';
 import { resourceOfKind } from '../caches/every-resource.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
-import { type Decision, decisionByBounds, decisionByLoad } from './decision.ts';
+import { type Decision, decisionByBounds, decisionByLoad, zeroCondition } from './decision.ts';
 import { createMetricsReader } from './metrics.ts';
 import { type Memory, type Round, ableToScale, reportAutoscalerStatus, recordWarning } from './round.ts';
 import { type Scaling, extendScalingHistory } from './scaling-rules.ts';
@@ -25,6 +32,8 @@ import { collectProposals, selectorProblem } from './selection.ts';
 import { createTurns } from './turns.ts';
 
 const periodMs = 15_000;
+/** The time that the cache gets to show the condition `ScaledToZero`, before the target is scaled to zero. */
+const markedMs = 500;
 const concurrentChecks = 5;
 
 export const horizontalPodAutoscalerController: ControllerDefinition = {
@@ -105,7 +114,7 @@ async function decide(round: Round, target: Target): Promise<void> {
   memories.set(keyOf(autoscaler), { history, selector });
   const scaling: Scaling = { current, history, behavior: scalingBehavior(spec), nowMs };
 
-  const byBounds = decisionByBounds(spec, current);
+  const byBounds = decisionByBounds(autoscaler, current);
   if (byBounds) return await resize(round, target, { ...byBounds, metrics: [] });
   const unselected = selectorProblem(round, selector);
   const proposals = unselected ? [] : await collectProposals(round, target.scale, nowMs);
@@ -134,8 +143,21 @@ async function resize(round: Round, { type, scale }: Target, decision: Measured)
   const { replicas, reason, metrics } = decision;
   const current = scale.spec?.replicas ?? 0;
   const conditions = [gotScale, ...decision.conditions];
-  if (replicas === current)
-    return await reportAutoscalerStatus(round, { current, desired: current, metrics, conditions });
+  if (replicas === current) {
+    const isMarkStale = current > 0 && findCondition(autoscaler, 'ScaledToZero')?.status === 'True';
+    const all = isMarkStale ? [...conditions, zeroCondition(current)] : conditions;
+    return await reportAutoscalerStatus(round, { current, desired: current, metrics, conditions: all });
+  }
+  // The mark is stored first. If the leader died between the two writes, an unmarked target would stay at zero for ever.
+  if (replicas === 0 && findCondition(autoscaler, 'ScaledToZero')?.status !== 'True') {
+    await reportAutoscalerStatus(round, {
+      current,
+      desired: 0,
+      metrics,
+      conditions: [...conditions, zeroCondition(0)],
+    });
+    return context.queue.addAfter(keyOf(autoscaler), markedMs);
+  }
   const size = `New size: ${replicas}; reason: ${reason}`;
   try {
     await writeScale(context.client, type, { ...scale, spec: { replicas } }, { signal });
@@ -152,7 +174,7 @@ async function resize(round: Round, { type, scale }: Target, decision: Measured)
   rememberChange(round, replicas - current);
   context.recorder.record(autoscaler, { type: 'Normal', reason: 'SuccessfulRescale', message: size });
   const done = `the HPA controller was able to update the target scale to ${replicas}`;
-  const succeeded = [...conditions, ableToScale('True', 'SucceededRescale', done)];
+  const succeeded = [...conditions, ableToScale('True', 'SucceededRescale', done), zeroCondition(replicas)];
   await reportAutoscalerStatus(round, { current, desired: replicas, metrics, conditions: succeeded, isResized: true });
 }
 

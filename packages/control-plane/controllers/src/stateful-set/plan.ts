@@ -5,8 +5,7 @@
  * With `podManagementPolicy: OrderedReady`, there is one step at a time: a pod is created when all pods with lower
  * ordinals are available, and the highest ordinal is deleted first. With `Parallel`, pods do not wait for each other.
  * Scaling takes precedence over updating. A rolling update replaces pods from the highest ordinal down to the
- * partition, with at most `maxUnavailable` of them unavailable. If that field is not set, a pod is replaced as soon as
- * all pods with higher ordinals are updated and available.
+ * partition, with at most `maxUnavailable` of them unavailable.
  *
  * Example with three replicas, a new template and `maxUnavailable: 1`: web-2 is deleted and then recreated. When it is
  * available, web-1 is deleted, and so on.
@@ -112,13 +111,9 @@ function updateMembers(
   const { set, updateRevision, isLeaving, isAvailable } = input;
   const { type, rollingUpdate = {} } = set.spec.updateStrategy;
   if (type === 'OnDelete') return nothing;
-  const { partition = 0, maxUnavailable } = rollingUpdate;
+  const { partition = 0, maxUnavailable = 1 } = rollingUpdate;
   const targets = present.filter((pod) => (ordinalOf(set, pod) ?? 0) - firstOrdinal(set) >= partition).reverse();
   const isOld = (pod: Pod): boolean => revisionOfPod(pod) !== updateRevision && !isLeaving(pod);
-  if (maxUnavailable === undefined) {
-    const next = targets.find((pod) => isOld(pod) || !isWell(input, pod));
-    return next && isOld(next) ? { ...nothing, remove: [next] } : nothing;
-  }
   // A percentage is rounded down, as in Kubernetes' controller, although the API reference says that it is rounded up.
   // 50 % of three pods must not allow two to be unavailable.
   const allowed = Math.max(1, scaledValue(maxUnavailable, { total: count, roundUp: false }));

@@ -21,6 +21,7 @@ import type { Index } from '../caches/caches.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
 import { isHeldBy, removeFinalizer } from '../ownership/finalizer.ts';
 import { byClaim } from './claims-of-pod.ts';
+import { updateUnusedCondition } from './unused-condition.ts';
 
 const claimFinalizer = 'kubernetes.io/pvc-protection';
 const volumeFinalizer = 'kubernetes.io/pv-protection';
@@ -40,11 +41,12 @@ export const claimProtectionController: ControllerDefinition = {
   register(context) {
     const { caches, client, enqueueOn } = context;
     const blocked = blockedDeletions(context);
-    enqueueOn(persistentVolumeClaims, (claim) => (isHeldBy(claimFinalizer, claim) ? [keyOf(claim)] : []));
+    enqueueOn(persistentVolumeClaims, (claim) => [keyOf(claim)]);
     enqueueOn(pods, byClaim.valuesOf);
     return async (key, signal) => {
       const claim = caches.of(persistentVolumeClaims).get(key);
-      if (!claim || !isHeldBy(claimFinalizer, claim)) return undefined;
+      if (!claim) return undefined;
+      if (!isHeldBy(claimFinalizer, claim)) return await updateUnusedCondition(context, claim, signal);
       const uses = (pod: Pod): boolean => !isFinished(pod) && (pod.spec.nodeName ?? '') !== '';
       const users = caches.of(pods).find(byClaim, key).filter(uses);
       if (users.length > 0) return await blocked.tell(claim, `Still used by ${formatObjectSample(users)}`, signal);

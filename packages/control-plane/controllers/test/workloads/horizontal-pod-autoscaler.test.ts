@@ -244,3 +244,24 @@ t.test('an HPA stops scaling with AmbiguousSelector while another HPA selects th
   await run(16_000, 1_000);
   t.ok(((await replicas()) ?? 0) > 2);
 });
+
+t.test(
+  'with minReplicas 0 the HPA scales to zero and back, but leaves a target that a person scaled to zero',
+  async (t) => {
+    const external = { metric: { name: 'queue' }, target: { type: 'AverageValue', averageValue: '10' } };
+    const behavior = { scaleDown: { stabilizationWindowSeconds: 0 } };
+    const spec = { minReplicas: 0, metrics: [{ type: 'External', external }], behavior };
+    const { load, client, replicas, run, condition } = await environment(t, spec);
+    const stateWith = async (value: string): Promise<string> => {
+      load.numbers.set('queue', [{ of: '', value }]);
+      await run(35_000, 1_000);
+      return `${await replicas()} ${await condition('ScaledToZero')}`;
+    };
+    t.equal(await stateWith('0'), '0 True ScaledToZero');
+    t.equal(await stateWith('30'), '3 False NotScaledToZero');
+    await client
+      .resource(deployments)
+      .patch(at, { type: 'application/merge-patch+json', body: { spec: { replicas: 0 } } });
+    t.equal(await stateWith('30'), '0 False NotScaledToZero');
+  },
+);

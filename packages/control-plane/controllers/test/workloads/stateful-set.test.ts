@@ -97,14 +97,11 @@ for (const [podManagementPolicy, stalled] of [
 }
 
 t.test(
-  'without maxUnavailable, the update of a StatefulSet pod waits only for the pods with higher ordinals',
+  'a Parallel StatefulSet replaces all its unavailable outdated pods at once, because they cost no availability',
   async (t) => {
     const cluster = await startSet(t, { podManagementPolicy: 'Parallel' }, { isReady: false });
     await change(cluster, newImage);
-    t.equal(await members(cluster), '0:1 1:1 2:2');
-    cluster.kubelet.ready = ({ metadata }) => metadata.name === 'web-2';
-    await settle(cluster);
-    t.equal(await members(cluster), '0:1 1:2 2:2');
+    t.equal(await members(cluster), '0:2 1:2 2:2');
   },
 );
 

@@ -2,9 +2,11 @@
 import { generateKeyPairSync } from 'node:crypto';
 import {
   certificateSigningRequests,
+  clusterTrustBundles,
   configMaps,
   legacyTokenLabels,
   legacyTokenTracking,
+  podCertificateRequests,
   secrets,
   serviceAccounts,
   timestamp,
@@ -12,7 +14,7 @@ import {
 import { makeCertificate } from '@flotilla/base/certificate';
 import { type SigningRequest, makeSigningRequest } from '@flotilla/base/certificate-signing-request';
 import { requests } from '../certificate-requests.ts';
-import { all, at, create, deleteOne, differences, merge, namesOf, pick } from './edits.ts';
+import { all, at, create, deleteOne, differences, ignoringGone, merge, namesOf, pick } from './edits.ts';
 import type { Subject } from './history.ts';
 import type { Environment } from './environment.ts';
 
@@ -168,20 +170,76 @@ function askForCertificate(environment: Environment, name: string, request: stri
   return create(environment, certificateSigningRequests, { metadata: { name }, spec });
 }
 
+function makeAuthority(): NonNullable<typeof authority> {
+  const validity = { notBefore: new Date('2025-01-01'), notAfter: new Date('2030-01-01') };
+  authority ??= makeCertificate({ subject: { commonName: 'authority' }, purpose: { type: 'authority' }, ...validity });
+  return authority;
+}
+
+const servingSigner = 'kubernetes.io/kube-apiserver-serving';
+
+const trustBundles: Subject = {
+  name: "the API server's signer has exactly one ClusterTrustBundle, and the bundles of other signers stay",
+  controllers: ['kube-apiserver-serving-clustertrustbundle-publisher-controller'],
+  nodes: 0,
+  settings: async () => ({ rootCa: (await makeAuthority()).certificate }),
+  async arrange(environment) {
+    const { certificate: trustBundle } = await makeAuthority();
+    await create(environment, clusterTrustBundles, { metadata: { name: 'other' }, spec: { trustBundle } });
+  },
+  edits: {
+    async 'leave an earlier bundle'(environment, dice) {
+      const metadata = { name: `kubernetes.io:kube-apiserver-serving:earlier-${dice % 2}` };
+      const spec = { signerName: servingSigner, trustBundle: (await makeAuthority()).certificate };
+      await create(environment, clusterTrustBundles, { metadata, spec });
+    },
+    async 'delete a bundle of the signer'(environment, dice) {
+      const bundle = pick(
+        (await all(environment, clusterTrustBundles)).filter(({ spec }) => spec.signerName),
+        dice,
+      );
+      if (bundle) await ignoringGone(environment.client.resource(clusterTrustBundles).delete(bundle.metadata));
+    },
+  },
+  async problems(environment) {
+    const names = namesOf(await all(environment, clusterTrustBundles)).map((name) =>
+      name.replace(/[\da-f]{24}$/u, 'HASH'),
+    );
+    return differences({ names: names.toSorted() }, { names: ['kubernetes.io:kube-apiserver-serving:HASH', 'other'] });
+  },
+};
+
+const podCertificates: Subject = {
+  name: 'a PodCertificateRequest is deleted after 15 minutes',
+  controllers: ['podcertificaterequest-cleaner-controller'],
+  nodes: 0,
+  restMs: hourMs / 3,
+  arrange: () => Promise.resolve(),
+  edits: {
+    'ask for a certificate'(environment, dice) {
+      const stubPKCS10Request = atob(requests.node).replaceAll(/-----.*-----|\n/gu, '');
+      const owners = {
+        podName: 'a',
+        podUID: '1',
+        serviceAccountName: 'a',
+        serviceAccountUID: '2',
+        nodeName: 'a',
+        nodeUID: '3',
+      };
+      const spec = { signerName: 'example.com/a', stubPKCS10Request, ...owners };
+      return create(environment, podCertificateRequests, { metadata: { ...at, name: `web-${dice % 3}` }, spec });
+    },
+  },
+  problems: async (environment) =>
+    differences({ left: namesOf(await all(environment, podCertificateRequests)) }, { left: [] }),
+};
+
 const certificates: Subject = {
   name: "only a kubelet's CertificateSigningRequest is approved and signed, and all requests are cleaned up on time",
   controllers: ['approving', 'signing', 'cleaner'].map((part) => `certificatesigningrequest-${part}-controller`),
   nodes: 0,
   worksOutside: true,
-  async settings() {
-    const validity = { notBefore: new Date('2025-01-01'), notAfter: new Date('2030-01-01') };
-    authority ??= makeCertificate({
-      subject: { commonName: 'authority' },
-      purpose: { type: 'authority' },
-      ...validity,
-    });
-    return { certificateAuthority: await authority };
-  },
+  settings: async () => ({ certificateAuthority: await makeAuthority() }),
   arrange: () => Promise.resolve(),
   edits: {
     'a kubelet asks': (environment) => askForCertificate(environment, 'kubelet', requests.node),
@@ -240,5 +298,7 @@ export const credentialSubjects: readonly Subject[] = [
   legacyCleaning,
   bootstrapTokens,
   certificates,
+  trustBundles,
+  podCertificates,
   nodeIdentities,
 ];

@@ -1,5 +1,13 @@
-/** Invariants of ResourceClaims and device taint eviction, for the randomized history tests. */
-import { isControlledBy, isFinished, isTerminating, pods, resourceClaims, resourceSlices } from '@flotilla/api';
+/** Invariants of ResourceClaims, PodGroups and device taint eviction, for the randomized history tests. */
+import {
+  isControlledBy,
+  isFinished,
+  isTerminating,
+  podGroups,
+  pods,
+  resourceClaims,
+  resourceSlices,
+} from '@flotilla/api';
 import {
   allocate,
   createClaim,
@@ -10,7 +18,7 @@ import {
   putSlice,
   shared,
 } from '../devices.ts';
-import { all, differences, ignoringGone, livingPods, pick } from './edits.ts';
+import { all, at, create, differences, ignoringGone, livingPods, namesOf, pick, template } from './edits.ts';
 import type { Subject } from './history.ts';
 import type { Environment } from './environment.ts';
 
@@ -100,4 +108,33 @@ const taints: Subject = {
   },
 };
 
-export const deviceSubjects: readonly Subject[] = [claims, taints];
+const groups: Subject = {
+  name: 'a deleted PodGroup stays exactly as long as it has unfinished pods',
+  controllers: ['podgroup-protection-controller'],
+  nodes: 0,
+  async arrange(environment) {
+    for (const name of ['a', 'b', 'c']) {
+      const metadata = { ...at, name, finalizers: ['scheduling.k8s.io/podgroup-protection'] };
+      await create(environment, podGroups, { metadata, spec: { schedulingPolicy: { basic: {} } } });
+      const spec = { ...template.spec, schedulingGroup: { podGroupName: name } };
+      for (const index of [0, 1]) await create(environment, pods, { metadata: { ...at, name: name + index }, spec });
+    }
+    for (const name of ['a', 'b']) await environment.client.resource(podGroups).delete({ ...at, name });
+  },
+  edits: {
+    async 'end a pod'(environment, dice) {
+      const pod = pick(await livingPods(environment), dice);
+      if (pod && dice % 3 === 0) await environment.client.resource(pods).delete(pod.metadata);
+      else if (pod) await finishPod(environment.client, pod.metadata.name);
+    },
+  },
+  async problems(environment) {
+    const used = (await livingPods(environment)).map(({ spec }) => spec.schedulingGroup?.podGroupName);
+    return differences(
+      { groups: namesOf(await all(environment, podGroups)) },
+      { groups: [...new Set([...used, 'c'])] },
+    );
+  },
+};
+
+export const deviceSubjects: readonly Subject[] = [claims, taints, groups];

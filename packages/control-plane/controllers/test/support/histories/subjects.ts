@@ -10,6 +10,7 @@ import { credentialSubjects } from './credentials.ts';
 import { deviceSubjects } from './devices.ts';
 import type { Subject } from './history.ts';
 import { housekeepingSubjects } from './housekeeping.ts';
+import { migrations } from './migrations.ts';
 import { storageSubjects } from './storage.ts';
 import { workloads } from './workloads.ts';
 
@@ -20,6 +21,7 @@ export const subjects: readonly Subject[] = [
   ...attachmentSubjects,
   ...deviceSubjects,
   ...housekeepingSubjects,
+  migrations,
   ...cloudSubjects,
   ...accessSubjects,
   ...credentialSubjects,
