@@ -284,7 +284,7 @@ const oddPaths = [
 ];
 
 /**
- * The maximum size of a forged request's path and headers, in bytes. Node.js rejects a larger head with 431 and closes
+ * The maximum size of a forged request's path and headers, in bytes. A server may reject a larger head with 431 and closes
  * the connection, which a client that is still writing sees as a reset.
  */
 const headMaxBytes = 15_000;

@@ -82,6 +82,8 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
       requestCert: true,
       rejectUnauthorized: false,
       noDelay: true,
+      // The same as for HTTP/2. The command of an exec is part of its URL.
+      maxHeaderSize: 64 * 1024,
       minVersion: 'TLSv1.2',
       secureOptions: oneHandshake,
       handshakeTimeout: tlsHandshakeTimeoutMs,

@@ -27,6 +27,10 @@ t.test('the API server returns objects and lists as protobuf when the client ask
   });
 });
 
+t.test('the API server reads a URL that is as long as a large exec command makes it', async (t) => {
+  t.equal((await client.send(`${pods}/absent?command=${'a'.repeat(60_000)}`, accept('application/json'))).code, 404);
+});
+
 t.test('the API server returns errors as protobuf to a client that accepts only protobuf', async (t) => {
   const { code, bytes } = await client.send(`${pods}/absent`, accept(protobufType));
   t.match([code, decodeProtobuf(bytes)], [404, { kind: 'Status', reason: 'NotFound' }]);

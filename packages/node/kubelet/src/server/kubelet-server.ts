@@ -84,6 +84,8 @@ export interface KubeletServer {
  * have. A kubelet that stalled for longer than that could close a connection on which a new request is waiting.
  */
 const idleTimeoutMs = 90_000;
+/** Leaves room for the longest request that the API server accepts. The command of an exec is part of its URL. */
+const maxHeaderSize = 80 * 1024;
 
 /**
  * Starts the kubelet's HTTPS server. If it cannot listen, it rejects with a Node.js system error, e.g. `EADDRINUSE`.
@@ -99,7 +101,10 @@ export async function startKubeletServer(options: KubeletServerOptions): Promise
     secureOptions: oneHandshake,
     handshakeTimeout: tlsHandshakeTimeoutMs,
   } as const;
-  const server = createServer({ ...common, cert, key }, (request, response) => void answer(options, request, response));
+  const server = createServer(
+    { ...common, cert, key, maxHeaderSize },
+    (request, response) => void answer(options, request, response),
+  );
   server.keepAliveTimeout = idleTimeoutMs;
   server.on('upgrade', (request, socket: Duplex, head) => void upgrade(options, { request, socket, head }));
   const connections = limitConnections(server, { name: 'kubelet', logger: options.logger });

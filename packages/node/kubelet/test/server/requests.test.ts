@@ -142,6 +142,7 @@ t.test('each document has its path, method and type', async (t) => {
     ['GET /metrics/resource', metrics(/resource_scrape_error/)],
     ['GET /metrics/cadvisor', metrics(/machine_cpu_cores/)],
     ['GET /other/a/b/c', noPage],
+    [`GET /other?command=${'a'.repeat(60_000)}`, noPage, 'a long URL is read'],
     ['GET /containerLogs/a/b', noPage],
     ['GET /containerLogs//b/c', noPage],
     ['GET /containerLogs/a/b/c/d', noPage],
