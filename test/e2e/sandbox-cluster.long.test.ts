@@ -5,6 +5,7 @@
 import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
 import { trySandbox } from '@flotilla/runtime';
 import t from 'tap';
+import { testNodeView } from './networking/node-view.ts';
 import { testPodNetwork } from './networking/pod-network.ts';
 import { longTimeouts, startCluster } from '../support/cluster.ts';
 import { missingTools } from '../support/tools.ts';
@@ -55,6 +56,10 @@ t.test(
         'the registry add-on accepts pushed images, and pods can run them',
         { skip: missingTools('skopeo', 'busybox') },
         async (t) => testRegistry(t, await cluster.createNamespace('registry')),
+      ),
+      t.test(
+        "a hostNetwork pod has its node's name, and finds the kubelet and the proxy at their usual ports",
+        async (t) => testNodeView(t, await cluster.createNamespace('agent')),
       ),
       t.test('StackServices run in a cluster with the sandbox runtime', async (t) =>
         testStackServices(t, await cluster.createNamespace('stack')),

@@ -307,6 +307,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
       signal: unwanted,
       wake,
       reportStatus,
+      onStarts: options.metrics.countUserNamespaced,
     });
     const pause = createPause(pod, nodeRuntime.streaming);
     const statusOf = statusGenerator({ node, podsDirectory, prober, sync, resizer, hookFailures, pause, clock });

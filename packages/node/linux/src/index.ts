@@ -118,6 +118,7 @@ export {
   hasSubordinateRanges,
   canChangeOwners,
   isPrivilegedRoot,
+  isInUserNamespace,
   isRootOfMachine,
   hasUserNamespaces,
   unshareCommand,

@@ -85,6 +85,9 @@ export function canChangeOwners(): boolean {
   return isRootWith('CHOWN') && seesAllUsers();
 }
 
+/** Returns true if this process runs in a user namespace that maps only some of the machine's users. */
+export const isInUserNamespace = (): boolean => !seesAllUsers();
+
 function seesAllUsers(): boolean {
   return process.platform !== 'linux' || hasAllUsers(readFileSync('/proc/self/uid_map', 'utf8'));
 }

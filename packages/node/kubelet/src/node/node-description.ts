@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { availableParallelism, hostname, release, totalmem } from 'node:os';
 import { canonicalQuantity, gitVersion, quantityUnits, type NodeSystemInfo } from '@flotilla/api';
 import type { RuntimeService } from '@flotilla/cri';
-import { nodeArchitecture, nodeOperatingSystem, readBootId } from '@flotilla/linux';
+import { isInUserNamespace, nodeArchitecture, nodeOperatingSystem, readBootId } from '@flotilla/linux';
 import type { Threshold } from '../eviction/thresholds.ts';
 import { diskUsage } from '../stats/machine-usage.ts';
 import { computeAllocatable, type Capacity, type Reserved } from './allocatable.ts';
@@ -83,6 +83,7 @@ function systemInfo(containerRuntimeVersion: string): NodeSystemInfo {
     containerRuntimeVersion,
     kubeletVersion: gitVersion,
     kubeProxyVersion: '',
+    runningInUserNamespace: isInUserNamespace(),
   };
 }
 

@@ -2,7 +2,7 @@
  * Defines the metrics of the kubelet itself (`/metrics`) and of its probes (`/metrics/probes`), with the same names as
  * in Kubernetes.
  */
-import { type ContainerStatus, type PodStatus, type VolumeStats, gitVersion } from '@flotilla/api';
+import { type ContainerStatus, type Pod, type PodStatus, type VolumeStats, gitVersion } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import {
   type Metric,
@@ -44,6 +44,7 @@ export function kubeletMetrics(metrics: Metrics, { nodeName, runtime, clock }: K
     volumes: createVolumeMetrics(metrics, clock),
     timeRelist: relistTimer(metrics, clock),
     countTerminations: terminationCounter(metrics),
+    countUserNamespaced: userNamespaceCounter(metrics),
     podSyncs: metrics.histogram({
       name: 'kubelet_pod_worker_duration_seconds',
       help: 'Duration of the sync of one pod in seconds',
@@ -62,6 +63,18 @@ export function kubeletMetrics(metrics: Metrics, { nodeName, runtime, clock }: K
       help: 'Pods evicted under node pressure, by signal',
       labels: ['eviction_signal'],
     }),
+  };
+}
+
+/** Returns a function that counts an attempt to start containers, if their pod has `hostUsers: false`. */
+function userNamespaceCounter(metrics: Metrics) {
+  const counter = (name: string, help: string) => metrics.counter({ name, help }).with();
+  const starts = counter('kubelet_started_user_namespaced_pods_total', 'Attempts to start a pod with a user namespace');
+  const errors = counter('kubelet_started_user_namespaced_pods_errors_total', 'Those of the attempts that failed');
+  return ({ spec }: Pod, { hasFailed }: { readonly hasFailed: boolean }): void => {
+    if (spec.hostUsers !== false) return;
+    starts.add();
+    if (hasFailed) errors.add();
   };
 }
 

@@ -53,6 +53,8 @@ export interface ContainerSyncOptions {
   /** Wakes the pod's worker. Called after a container was stopped in the background. */
   wake(): void;
   reportStatus(): Promise<void>;
+  /** Called after each attempt to start containers. */
+  onStarts?(pod: Pod, outcome: { readonly hasFailed: boolean }): void;
 }
 
 /**
@@ -163,7 +165,9 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
       for (const one of plan.stops) replace(pod, one, address);
       for (const one of findWithLostVolumes(pod, view)) replace(pod, { view: one, why: 'Volume' }, address);
       for (const one of await resizer.run(pod, view)) replace(pod, { view: one, why: 'Resize' }, address);
-      const blocked = await start(pod, admit(pod, plan), view);
+      const admitted = admit(pod, plan);
+      const blocked = await start(pod, admitted, view);
+      if (admitted.starts.length > 0) options.onStarts?.(pod, { hasFailed: blocked });
       return { resyncMs: Math.min(blocked ? retryMs : Infinity, ...plan.waits.values()) };
     },
     waitingOf: (name) => waiting.get(name),

@@ -266,6 +266,7 @@ t.test('a node is described by its machine and its settings', async (t) => {
     capacity: { pods: '5' },
     nodeInfo: { containerRuntimeVersion: 'cri://1 (be root)', osImage: /^[^"\n]{3,}$/, machineID: /^\w*$/ },
   });
+  t.type(node.nodeInfo.runningInUserNamespace, 'boolean');
   t.ok(Math.abs(node.memoryBytes - totalmem()) < 1024);
 });
 

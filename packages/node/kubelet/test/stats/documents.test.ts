@@ -254,6 +254,8 @@ t.test("the kubelet's own metrics count and time its work under Kubernetes' name
   for (const ms of [1000, 2000, 3000]) await own.timeRelist(() => f.clock.advance(ms));
   own.podSyncs.with('sync').observe(4);
   own.podStarts.with().observe(5);
+  for (const hostUsers of [false, true])
+    for (const hasFailed of [false, true]) own.countUserNamespaced(fake({ spec: { hostUsers } }), { hasFailed });
   own.evictions.with('pid.available').add();
   checkFields(t, await scrape(), {
     'kubelet_node_name{node="node-1"}': 1,
@@ -266,6 +268,8 @@ t.test("the kubelet's own metrics count and time its work under Kubernetes' name
     kubelet_pleg_relist_interval_seconds_count: 2,
     'kubelet_pod_worker_duration_seconds_sum{operation_type="sync"}': 4,
     kubelet_pod_start_duration_seconds_sum: 5,
+    kubelet_started_user_namespaced_pods_total: 2,
+    kubelet_started_user_namespaced_pods_errors_total: 1,
     'kubelet_evictions{eviction_signal="pid.available"}': 1,
   });
 });

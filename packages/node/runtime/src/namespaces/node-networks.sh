@@ -4,7 +4,8 @@
 #
 # ip_nonlocal_bind is set because the userspace proxy listens on Service addresses, and for IPv6 a local route is not
 # enough to allow that. all/rp_filter is cleared because a new namespace inherits the host's value, and a loose filter
-# for all links would override the strict filter of a pod's link.
+# for all links would override the strict filter of a pod's link. As under kube-proxy, a half-closed connection
+# keeps its NAT entry for an hour instead of a minute.
 set -e
 printf "%s" "$1" | ip -batch -
 shift
@@ -15,6 +16,8 @@ while [ $# -gt 0 ]; do
 printf "%s" "$1" | ip -batch -
 echo 1 > /proc/sys/net/ipv4/ip_forward
 echo 0 > /proc/sys/net/ipv4/conf/all/rp_filter
+close_wait=/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait
+[ ! -w $close_wait ] || echo 3600 > $close_wait || true
 if [ -e /proc/sys/net/ipv6 ]; then
   echo 1 > /proc/sys/net/ipv6/conf/all/forwarding
   echo 1 > /proc/sys/net/ipv6/ip_nonlocal_bind
