@@ -32,6 +32,7 @@ export function followDevices({
   podChanged,
 }: Input): readonly (() => void)[] {
   const notify = (): void => queue.notify({ type: 'devicesChanged' });
+  ledger.onFreed = notify;
   const follow = <T>(put: (object: T) => void, remove: (object: T) => void) => ({
     added: (object: T) => (put(object), notify()),
     updated: (_old: T, object: T) => (put(object), notify()),

@@ -80,10 +80,16 @@ export class GangBinding {
   async #placeAgain({ isStrict }: { readonly isStrict: boolean }): Promise<boolean> {
     const { queue, informers } = this.#input;
     const { groupCycle } = this.#parts;
-    // A pod that has run and ended since it was bound has left the node table, but it was part of the gang.
+    // A pod that has run and ended since it was bound has left the node table, but it was part of the gang. So was one
+    // that is terminating, unless other pods would then start without it.
+    const isAllBound = queue.groupSize(keyOf(this.#group)) === 0;
     const ended = this.#bound.filter(({ pod }) => {
       const current = informers.informer(pods).get(keyOf(pod));
-      return current && current.metadata.uid === pod.metadata.uid && (isFinished(current) || isTerminating(current));
+      return (
+        current &&
+        current.metadata.uid === pod.metadata.uid &&
+        (isFinished(current) || (isTerminating(current) && isAllBound))
+      );
     });
     const needed = groupCycle.lacking(this.#group) - ended.length;
     if (needed <= 0) return true;

@@ -146,6 +146,9 @@ class Term {
 
   async run(): Promise<void> {
     const wake = (): void => this.#wake();
+    for (const { plugin } of this.#options.profiles.flatMap(({ plugins }) => plugins)) {
+      this.#unattended(plugin.name, plugin.resume?.(this.#nodes, this.#signal));
+    }
     this.#queue.onReady(wake);
     this.#signal.addEventListener('abort', wake, { once: true });
     while (!this.#signal.aborted && !this.#failure) {
@@ -240,18 +243,16 @@ class Term {
   }
 
   #release({ plugins }: Profile, setback: Setback): void {
-    const { logger } = this.#options;
-    const signal = this.#signal;
-    for (const { plugin } of plugins) {
-      const release = plugin.release?.(setback, signal);
-      this.#inBackground(
-        release?.catch((error: unknown) => {
-          if (isFatal(error)) throw error;
-          if (!signal.aborted)
-            logger.warn('failed to release what pending pods hold', { plugin: plugin.name, err: error });
-        }),
-      );
-    }
+    for (const { plugin } of plugins) this.#unattended(plugin.name, plugin.release?.(setback, this.#signal));
+  }
+
+  /** Runs a plugin's work in the background, and only logs an ordinary failure. */
+  #unattended(plugin: string, work: Promise<void> | undefined): void {
+    const logged = work?.catch((error: unknown) => {
+      if (isFatal(error)) throw error;
+      if (!this.#signal.aborted) this.#options.logger.warn('a plugin failed to clean up', { plugin, err: error });
+    });
+    this.#inBackground(logged);
   }
 
   async #makeRoom(

@@ -131,6 +131,24 @@ t.test('a device stays taken while the outcome of its write is unknown, even if 
   t.match(await place('q'), /cannot allocate all claims/);
 });
 
+t.test('a waiting pod gets the device of a deleted pod whose write has come to nothing', async (t) => {
+  const { client, run, place, hold } = await cluster(t);
+  await create(client, gpuClass(), node('a'), slice('a', gpus(1)));
+  const release = hold((call) => isClaimStatus(call) && call.ref.name === 'p');
+  await create(client, withGpus('p', 1));
+  await run(500);
+  await client.resource(pods).delete({ namespace: 'default', name: 'p' });
+  await client.resource(resourceClaims).update({
+    ...(await readClaim(client, 'p')),
+    metadata: { namespace: 'default', name: 'p', labels: { changed: 'yes' } },
+  });
+  await create(client, withGpus('q', 1));
+  await run(500);
+  release();
+  await run(1000);
+  t.equal(await place('q'), 'a');
+});
+
 t.test("a new leader does not allocate its predecessor's devices again", async (t) => {
   const { client, run, place, stop, start } = await cluster(t);
   await create(client, gpuClass(), node('a'), slice('a', gpus(1)), withGpus('p', 1));

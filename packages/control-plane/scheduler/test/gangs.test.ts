@@ -233,6 +233,22 @@ for (const [mode, victims] of [
   }
 }
 
+t.test('a new leader finishes the eviction of a group that is disrupted as a whole', async (t) => {
+  const { client, run, hold, stop, start, remove, terminating } = await gangCluster(t);
+  await create(client, node('a'), node('b'), gang('g', 2, { disruptionMode: { all: {} } }), members('g', 2));
+  await run(500);
+  const release = hold(({ verb, ref }) => verb === 'delete' && ref.name === 'g-1');
+  await create(client, pod('p', { cpu: '4', priority: 10 }));
+  await run(500);
+  const stopping = stop();
+  release(new Error('the leader has died'));
+  await stopping;
+  await remove('g-0');
+  await start(defaultConfiguration);
+  await run(3000);
+  t.same(await terminating(), ['g-1']);
+});
+
 for (const preemptionPolicy of ['PreemptLowerPriority', 'Never']) {
   t.test(`small pods do not take the devices that become free for a gang (${preemptionPolicy})`, async (t) => {
     const { client, run, remove, nodesOf, terminating } = await gangCluster(t);

@@ -34,6 +34,8 @@ export const allocatesAlike = (a: v1.AllocationResult, b: v1.AllocationResult): 
 
 export class ClaimLedger {
   readonly usage = new Usage();
+  /** Called when a write was the last holder of its devices, which no informer event reports. */
+  onFreed: (() => void) | undefined;
   readonly #entries = new Map<string, Entry>();
   readonly #written = new Map<string, readonly Written[]>();
   /** The UIDs of the bound pods in the node table that use claims. */
@@ -89,11 +91,28 @@ export class ClaimLedger {
     this.#recount(key, entry);
   }
 
-  /** Holds an allocation until the informer has shown the revision at which it was written. */
-  holdUntilSeen(key: string, allocation: v1.AllocationResult, revision: number): void {
-    if (revision <= this.#seen) return;
+  /**
+   * Holds an allocation during a write, and afterwards holds what is stored until the informer has shown it.
+   * @param write resolves with the claim as it is after the write
+   */
+  async holdDuring(
+    key: string,
+    allocation: v1.AllocationResult,
+    write: Promise<v1.ResourceClaim | undefined>,
+  ): Promise<v1.ResourceClaim | undefined> {
     this.hold(key, allocation, 1);
-    this.#written.set(key, [...(this.#written.get(key) ?? []), { allocation, revision }]);
+    try {
+      const claim = await write;
+      const [stored, revision] = [claim?.status?.allocation, Number(claim?.metadata.resourceVersion)];
+      if (stored && revision > this.#seen) {
+        this.hold(key, stored, 1);
+        this.#written.set(key, [...(this.#written.get(key) ?? []), { allocation: stored, revision }]);
+      }
+      return claim;
+    } finally {
+      this.hold(key, allocation, -1);
+      if (!this.allocationOf(key)) this.onFreed?.();
+    }
   }
 
   /** Records that a bound pod, which uses the claims in `keys`, has entered or left the node table. */

@@ -155,6 +155,8 @@ export interface Plugin<F = undefined, S = undefined> {
   postFilter?(unschedulable: UnschedulablePod): PostFilterResult;
   /** Runs when too few pods of a group fit. It must leave the node table as it was. @internal */
   podGroupPostFilter?(unschedulable: UnschedulableGroup): GroupPostFilterResult;
+  /** Finishes the work of an earlier leader. Called at the start of a term. @internal */
+  resume?(nodes: NodeTable, signal: AbortSignal): Promise<void>;
   /** Gives up what earlier attempts have stored for pods that remain pending. @internal */
   release?(setback: Setback, signal: AbortSignal): Promise<void>;
   /**

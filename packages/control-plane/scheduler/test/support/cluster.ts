@@ -19,6 +19,7 @@ import type { Test } from 'tap';
 
 interface Fixture {
   readonly client: ApiClient;
+  readonly server: MemoryServer;
   /**
    * Blocks the API calls that satisfy `matches` until the returned function is called. If that function is given an
    * error, the blocked calls fail with it.
@@ -62,6 +63,7 @@ export async function cluster(t: Test, first: SchedulerConfiguration = defaultCo
   const get = (name: string): Promise<Pod> => client.resource(pods).get({ namespace: 'default', name });
   return {
     client,
+    server,
     start,
     stop,
     hold(matches) {

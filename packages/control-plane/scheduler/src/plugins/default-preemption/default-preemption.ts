@@ -14,8 +14,9 @@ import type {
   UnschedulablePod,
 } from '../../framework/plugin.ts';
 import type { PluginRejection } from '../../framework/rejection.ts';
+import type { NodeTable, Place } from '../../nodes/node-table.ts';
 import { minCountOf } from '../../nodes/group-table.ts';
-import { createEvictions } from './evictions.ts';
+import { Evictions } from './evictions.ts';
 import { findGroupVictims } from './group-victims.ts';
 import { type Candidate, bestCandidate, candidateOn } from './candidate.ts';
 
@@ -59,6 +60,15 @@ function hasTerminatingVictims(
   return [...nodes.podsOn(row)].some((place) => isEnding(place.pod) && priorityOf(place.pod) < priorityOf(pod));
 }
 
+/** Returns the function that evicts the victims. It names their nodes now, because the node table changes. */
+function evictionOf(evictions: Evictions, victims: readonly Place[], preemptor: Pod, nodes: NodeTable) {
+  const all = victims.map(({ pod, row }) => ({
+    pod,
+    message: `Preempted by pod ${preemptor.metadata.uid} on node ${nodes.nameOf(row)}`,
+  }));
+  return (signal: AbortSignal) => evictions.evict(all, preemptor.spec.schedulerName, signal);
+}
+
 export function defaultPreemption(
   context: PluginContext,
   {
@@ -70,7 +80,8 @@ export function defaultPreemption(
   const wantedCandidates = (nodes: number): number =>
     Math.max(Math.trunc((nodes * minCandidateNodesPercentage) / 100), minCandidateNodesAbsolute);
 
-  const { isEnding, end } = createEvictions(context);
+  const evictions = new Evictions(context);
+  const isEnding = (pod: Pod): boolean => evictions.isEnding(pod);
   const victimsBelow = (priority: number): number =>
     priority > userPriorityMax ? priority : Math.min(priority, productionPriority);
 
@@ -92,16 +103,12 @@ export function defaultPreemption(
     // A gang that must not evict is nominated all the same. Otherwise small pods would take each bit of capacity that
     // becomes free, and the gang would never fit.
     const victims = evicts ? found.victims : [];
-    const preemptor = demand.pods[0] as Pod;
-    const placements = victims.map(({ pod, row }) => [pod, { pod: preemptor, node: nodes.nameOf(row) }] as const);
     return {
       outcome: 'nominate',
       places: found.places,
       victims,
       message: `preemption: ${waitingForVictims}`,
-      async freeCapacity(signal) {
-        await Promise.all(placements.map(([victim, placement]) => end(victim, placement, signal)));
-      },
+      freeCapacity: evictionOf(evictions, victims, demand.pods[0] as Pod, nodes),
     };
   };
 
@@ -131,6 +138,7 @@ export function defaultPreemption(
 
   return {
     name: 'DefaultPreemption',
+    resume: (nodes, signal) => evictions.resume(nodes, signal),
     podGroupPostFilter: preemptForGroup,
     postFilter(unschedulable) {
       const { pod, nodes, diagnosis } = unschedulable;
@@ -150,9 +158,7 @@ export function defaultPreemption(
         outcome: 'nominate',
         node,
         victims: best.victims.map((victim) => victim.pod),
-        async freeCapacity(signal) {
-          await Promise.all(best.victims.map((victim) => end(victim.pod, { pod, node }, signal)));
-        },
+        freeCapacity: evictionOf(evictions, best.victims, pod, nodes),
       };
     },
   };

@@ -20,7 +20,6 @@ import {
   isConflict,
   isNotFound,
   nameOfKey,
-  parseResourceVersion,
   unlessNotFound,
 } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
@@ -86,7 +85,7 @@ export class ClaimWriter {
             allocation: dated,
             reservedFor: [...reservedFor, { resource: 'pods', name, uid }],
           };
-          claim = await this.#holding(planned, ledger, this.#writeStatus(key, { ...claim, status }, signal));
+          claim = await ledger.holdDuring(key, allocation, this.#writeStatus(key, { ...claim, status }, signal));
         }
       }
     });
@@ -112,23 +111,6 @@ export class ClaimWriter {
         this.#claims.delete(nameOfKey(key), { preconditions: { uid: claim.metadata.uid } }, { signal }),
       );
     });
-  }
-
-  /** Holds the devices during a write, and afterwards until the informer shows what was written. */
-  async #holding(
-    { key, allocation }: PlannedClaim,
-    ledger: ClaimLedger,
-    write: Promise<Claim | undefined>,
-  ): Promise<Claim | undefined> {
-    ledger.hold(key, allocation, 1);
-    try {
-      const claim = await write;
-      const stored = claim?.status?.allocation;
-      if (stored) ledger.holdUntilSeen(key, stored, parseResourceVersion(claim.metadata.resourceVersion));
-      return claim;
-    } finally {
-      ledger.hold(key, allocation, -1);
-    }
   }
 
   /** Returns the claim after the write or, if it had changed before, as it is now. */
