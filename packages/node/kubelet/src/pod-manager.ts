@@ -287,6 +287,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
       runHook,
       recordEvent,
       onHookFailure: hookFailures.record,
+      onStartFailure: options.metrics.userNamespaced.countFailure,
       portClashes: clashesOf,
     });
     const fieldChecks = createFieldChecks({
@@ -307,7 +308,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
       signal: unwanted,
       wake,
       reportStatus,
-      onStarts: options.metrics.countUserNamespaced,
+      counters: options.metrics.userNamespaced,
     });
     const pause = createPause(pod, nodeRuntime.streaming);
     const statusOf = statusGenerator({ node, podsDirectory, prober, sync, resizer, hookFailures, pause, clock });

@@ -93,6 +93,8 @@ export interface ContainerStarterOptions {
   readonly recordEvent: RecordPodEvent;
   /** Returns a warning for each of the container's ports on which a Service already listens on the host. */
   portClashes(pod: Pod, container: Container): readonly string[];
+  /** Called when a container's program could not be started. */
+  onStartFailure?(pod: Pod): void;
 }
 
 /** Maps the error code of a failed container creation to the container's waiting reason. */
@@ -170,6 +172,7 @@ export function containerStarter(options: ContainerStarterOptions): StartContain
       // A failed start counts as started, because the runtime reports the container as exited and the restart policy
       // then applies.
       if (errorCodeOf(error) !== 'CONTAINER_START_FAILED') throw error;
+      options.onStartFailure?.(pod);
       recordEvent(pod, { type: 'Warning', reason: 'Failed', message: `Error: ${errorMessageOf(error)}` });
       return 'started';
     }

@@ -44,7 +44,7 @@ export function kubeletMetrics(metrics: Metrics, { nodeName, runtime, clock }: K
     volumes: createVolumeMetrics(metrics, clock),
     timeRelist: relistTimer(metrics, clock),
     countTerminations: terminationCounter(metrics),
-    countUserNamespaced: userNamespaceCounter(metrics),
+    userNamespaced: userNamespaceCounters(metrics),
     podSyncs: metrics.histogram({
       name: 'kubelet_pod_worker_duration_seconds',
       help: 'Duration of the sync of one pod in seconds',
@@ -66,15 +66,15 @@ export function kubeletMetrics(metrics: Metrics, { nodeName, runtime, clock }: K
   };
 }
 
-/** Returns a function that counts an attempt to start containers, if their pod has `hostUsers: false`. */
-function userNamespaceCounter(metrics: Metrics) {
-  const counter = (name: string, help: string) => metrics.counter({ name, help }).with();
-  const starts = counter('kubelet_started_user_namespaced_pods_total', 'Attempts to start a pod with a user namespace');
-  const errors = counter('kubelet_started_user_namespaced_pods_errors_total', 'Those of the attempts that failed');
-  return ({ spec }: Pod, { hasFailed }: { readonly hasFailed: boolean }): void => {
-    if (spec.hostUsers !== false) return;
-    starts.add();
-    if (hasFailed) errors.add();
+/** Returns functions that count the attempts to start a pod's containers, and their failures, if it has `hostUsers: false`. */
+function userNamespaceCounters(metrics: Metrics) {
+  const counter = (name: string, help: string) => {
+    const total = metrics.counter({ name, help }).with();
+    return ({ spec }: Pod): void => total.add(spec.hostUsers === false ? 1 : 0);
+  };
+  return {
+    countStart: counter('kubelet_started_user_namespaced_pods_total', 'Attempts to start a pod with a user namespace'),
+    countFailure: counter('kubelet_started_user_namespaced_pods_errors_total', 'Failures of those attempts'),
   };
 }
 

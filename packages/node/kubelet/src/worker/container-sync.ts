@@ -53,8 +53,8 @@ export interface ContainerSyncOptions {
   /** Wakes the pod's worker. Called after a container was stopped in the background. */
   wake(): void;
   reportStatus(): Promise<void>;
-  /** Called after each attempt to start containers. */
-  onStarts?(pod: Pod, outcome: { readonly hasFailed: boolean }): void;
+  /** Counts the attempts to start containers, and those that must be retried. Default: nothing is counted. */
+  readonly counters?: { countStart(pod: Pod): void; countFailure(pod: Pod): void };
 }
 
 /**
@@ -124,6 +124,7 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
    */
   const start = async (pod: Pod, plan: PodPlan, view: PodView): Promise<boolean> => {
     if (plan.starts.length === 0) return false;
+    options.counters?.countStart(pod);
     const paths = await prepareVolumes(pod, plan);
     if (!paths) return true;
     if (plan.starts.some(({ attempt }) => attempt === 0)) fieldChecks.warnAboutIgnored(pod);
@@ -165,9 +166,8 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
       for (const one of plan.stops) replace(pod, one, address);
       for (const one of findWithLostVolumes(pod, view)) replace(pod, { view: one, why: 'Volume' }, address);
       for (const one of await resizer.run(pod, view)) replace(pod, { view: one, why: 'Resize' }, address);
-      const admitted = admit(pod, plan);
-      const blocked = await start(pod, admitted, view);
-      if (admitted.starts.length > 0) options.onStarts?.(pod, { hasFailed: blocked });
+      const blocked = await start(pod, admit(pod, plan), view);
+      if (blocked) options.counters?.countFailure(pod);
       return { resyncMs: Math.min(blocked ? retryMs : Infinity, ...plan.waits.values()) };
     },
     waitingOf: (name) => waiting.get(name),

@@ -254,8 +254,8 @@ t.test("the kubelet's own metrics count and time its work under Kubernetes' name
   for (const ms of [1000, 2000, 3000]) await own.timeRelist(() => f.clock.advance(ms));
   own.podSyncs.with('sync').observe(4);
   own.podStarts.with().observe(5);
-  for (const hostUsers of [false, true])
-    for (const hasFailed of [false, true]) own.countUserNamespaced(fake({ spec: { hostUsers } }), { hasFailed });
+  for (const hostUsers of [false, false, true]) own.userNamespaced.countStart(fake({ spec: { hostUsers } }));
+  own.userNamespaced.countFailure(fake({ spec: { hostUsers: false } }));
   own.evictions.with('pid.available').add();
   checkFields(t, await scrape(), {
     'kubelet_node_name{node="node-1"}': 1,
