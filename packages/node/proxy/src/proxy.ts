@@ -152,8 +152,12 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
 
   const common = { clock, logger };
   const informers = {
-    services: createInformer(client, services, common),
-    slices: createInformer(client, endpointSlices, common),
+    // A Service with this label belongs to another proxy.
+    services: createInformer(client, services, {
+      ...common,
+      labelSelector: '!service.kubernetes.io/service-proxy-name',
+    }),
+    slices: createInformer(client, endpointSlices, { ...common, labelSelector: '!service.kubernetes.io/headless' }),
     nodes: createInformer(client, nodes, { ...common, fieldSelector: `metadata.name=${nodeName}` }),
   };
   const served = isOutside

@@ -10,7 +10,7 @@ import { until } from '@flotilla/base/test/support/until';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
-import { endpointSlices, events, pods, services } from '@flotilla/api';
+import { type KubeObject, endpointSlices, events, pods, services } from '@flotilla/api';
 import { type Clock, type NetworkAccess, createManualClock, ownNetwork, silentLogger } from '@flotilla/base';
 import { holdPort, startProxy } from '@flotilla/proxy';
 import { ask, call, closed, openProxy, startEndpoint, testAddress, testPort } from './support/proxy-bench.ts';
@@ -40,6 +40,24 @@ t.test('the proxy distributes connections round-robin over the ready endpoints o
   t.equal(answers[0], answers[2]);
   t.not(answers[0], answers[1]);
 });
+
+for (const [kind, label] of [
+  [services, 'service.kubernetes.io/service-proxy-name'],
+  [endpointSlices, 'service.kubernetes.io/headless'],
+] as const) {
+  t.test(`the proxy ignores a ${kind.kind} with the label ${label}`, onLoopback, async (t) => {
+    const bench = await openProxy(t);
+    await startEndpoint(t, first);
+    await bench.createService('web', { clusterIP });
+    await bench.setEndpoints('web', testPort, { [first]: ready });
+    t.equal(await servedBy(clusterIP), first);
+    const body = { metadata: { labels: { [label]: 'other' } } };
+    await bench.client
+      .resource<KubeObject>(kind)
+      .patch({ namespace: 'default', name: 'web' }, { type: 'application/merge-patch+json', body });
+    await until(async () => (await ask(clusterIP).catch(() => undefined)) !== first);
+  });
+}
 
 t.test(
   "the proxy updates its routes when a Service's endpoints change or the Service is deleted",
