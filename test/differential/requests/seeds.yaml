@@ -219,3 +219,15 @@ template:
 {apiVersion: c.example/v2, kind: Widget, metadata: {name: s}, spec: {replicas: 1, selector: {a: b}, ports: [{name: a, port: 1}], id: 1Gi}, status: {replicas: 1}}
 ---
 {apiVersion: c.example/v1, kind: Gadget, metadata: {name: s}, spec: {free: {a: {b: [1, {c: d}]}}, note: a, ratio: 0.5, template: {apiVersion: v1, kind: Pod, metadata: {name: a, labels: {a: b}}, spec: {a: b}}, groups: {a: {members: [a]}}}, status: {phase: a}}
+---
+{apiVersion: scheduling.k8s.io/v1beta1, kind: PodGroup, metadata: {name: s}, spec: {workloadRef: {workloadName: a, templateName: a}, schedulingPolicy: {gang: {minCount: 2}}, schedulingConstraints: {topology: [{key: a}]}}, status: {conditions: [{type: A, status: "True", reason: R, message: m, lastTransitionTime: "2020-01-01T00:00:00Z"}]}}
+---
+{apiVersion: scheduling.k8s.io/v1beta1, kind: Workload, metadata: {name: s}, spec: {controllerRef: {apiGroup: batch, kind: Job, name: a}, podGroupTemplates: [{name: a, schedulingPolicy: {gang: {minCount: 2}}, disruptionMode: {all: {}}}, {name: b, schedulingPolicy: {basic: {}}}]}}
+---
+{apiVersion: resource.k8s.io/v1, kind: DeviceTaintRule, metadata: {name: s}, spec: {deviceSelector: {driver: a.example, pool: a, device: a}, taint: {key: a, value: b, effect: NoSchedule, timeAdded: "2020-01-01T00:00:00Z"}}, status: {conditions: [{type: A, status: "True", reason: R, message: m, lastTransitionTime: "2020-01-01T00:00:00Z"}]}}
+---
+{apiVersion: certificates.k8s.io/v1, kind: ClusterTrustBundle, metadata: {name: s}, spec: {trustBundle: "-----BEGIN CERTIFICATE-----\nMIHsMIGfoAMCAQICFC6SLfWuaHBXxMcLDQsqMtrSui1PMAUGAytlcDAMMQowCAYD\nVQQDDAFhMB4XDTI3MDEwODEzMjAyM1oXDTM3MDEwNTEzMjAyM1owDDEKMAgGA1UE\nAwwBYTAqMAUGAytlcAMhAGbcbobdtpnZt8Vrw0tOsANBEWazumRlk4uVVV4SC9xQ\noxMwETAPBgNVHRMBAf8EBTADAQH/MAUGAytlcANBAGIcmDrSUNVfhn5W0Nce4kOT\nMDMnihhFOnBICo6c7XhBTxtqlLFhFXHv7xLrrFREltuf/XQNpO8pG9F+W035agA=\n-----END CERTIFICATE-----\n"}}
+---
+{apiVersion: certificates.k8s.io/v1, kind: PodCertificateRequest, metadata: {name: s}, spec: {signerName: a.example/c, podName: a, podUID: a, serviceAccountName: a, serviceAccountUID: a, nodeName: a, nodeUID: a, unverifiedUserAnnotations: {a.example/a: b}, stubPKCS10Request: MIGLMD8CAQAwDDEKMAgGA1UEAwwBeDAqMAUGAytlcAMhAGbcbobdtpnZt8Vrw0tOsANBEWazumRlk4uVVV4SC9xQoAAwBQYDK2VwA0EAjRX2JZMf5TBhu5a8pw/j4UEMAh+p4vZ5Clc9NkJXUn/InJYDZ0jV6vXbc1aVwqcFjztPdK+JTrJRSZ2hV9yyDw==}, status: {conditions: [{type: Denied, status: "True", reason: R, message: m, lastTransitionTime: "2020-01-01T00:00:00Z"}]}}
+---
+{apiVersion: storagemigration.k8s.io/v1, kind: StorageVersionMigration, metadata: {name: s}, spec: {resource: {group: apps, resource: deployments}}, status: {conditions: [{type: Running, status: "True", reason: R, message: m, lastTransitionTime: "2020-01-01T00:00:00Z"}]}}

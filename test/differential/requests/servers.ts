@@ -14,32 +14,21 @@ import { type Seed, definitions, apiVersionPath } from './seeds.ts';
  * The admission plugins that are disabled on both servers. Otherwise a webhook or policy configuration that one case
  * stores would affect the requests of other cases.
  */
-const disabledPlugins = ['MutatingAdmissionWebhook', 'ValidatingAdmissionWebhook', 'ValidatingAdmissionPolicy'];
-
-/** Feature gates for features of Flotilla's API level that Kubernetes 1.34 has but does not enable by default. */
-const gates = [
-  'ContainerRestartRules',
-  'DRAConsumableCapacity',
-  'DRADeviceBindingConditions',
-  'DRADeviceTaints',
-  'DRAExtendedResource',
-  'DRAPartitionableDevices',
-  'DeploymentReplicaSetTerminatingReplicas',
-  'EnvFiles',
-  'HPAConfigurableTolerance',
-  'HostnameOverride',
-  'ImageVolume',
-  'MaxUnavailableStatefulSet',
-  'MutableCSINodeAllocatableCount',
-  'RelaxedServiceNameValidation',
-  'ResourceHealthStatus',
-  'StrictIPCIDRValidation',
+const disabledPlugins = [
+  'MutatingAdmissionPolicy',
+  'MutatingAdmissionWebhook',
+  'ValidatingAdmissionWebhook',
+  'ValidatingAdmissionPolicy',
 ];
+
+/** The feature gates that are always on in Flotilla, but off by default in Kubernetes. */
+const gates = ['GenericWorkload', 'TopologyAwareWorkloadScheduling'];
 
 export async function startRealServer(t: Teardown, seeds: readonly Seed[]): Promise<Send> {
   const apiserver = [
     `--disable-admission-plugins=${disabledPlugins.join(',')}`,
     `--feature-gates=${gates.map((gate) => `${gate}=true`).join(',')}`,
+    '--runtime-config=scheduling.k8s.io/v1beta1=true',
   ];
   const flags = { apiserver, store: ['--unsafe-no-fsync=true'] };
   const { server, tls } = await startControlPlane(t, { store: 'real', apiserver: 'real', flags });

@@ -4,7 +4,7 @@
 # also name a version, and `force` or a directive of strategic merge patches: `apply status by two in v2 with force: EDIT; EDIT`. `get` reads a
 # standing object. A case ends at its first difference that is not a dry run's.
 
-# Newer than 1.34
+# Rules that changed between releases of Kubernetes, and on which the servers must agree
 - StatefulSet: |
     dry-run create: without .spec.updateStrategy.rollingUpdate.maxUnavailable
 - ServiceCIDR: |
@@ -116,7 +116,7 @@
     create
     dry-run merge patch: .endpoints[0].deprecatedTopology = {"a":"b"}
 
-# Volume sources whose feature gates are off in Kubernetes
+# Volume sources
 - PodTemplate: |
     dry-run create: .template.spec.volumes[4].projected.sources[2].clusterTrustBundle = {"name":"a","path":"b"}
     dry-run create: .template.spec.volumes[4].projected.sources[2] = {"clusterTrustBundle":{"name":"a","path":"b"}}

@@ -12,7 +12,7 @@
  * Authentication, impersonation and the flow control seat are handled once per call. Audit, authorization and metrics
  * are handled per request. `CallHead` and `RequestResolver` hide the differences between the two protocols.
  */
-import type { Status } from '@flotilla/api';
+import { type Status, isReason } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { Tally } from '@flotilla/base/metrics';
 import type { DistinctHeaders } from '@flotilla/wire';
@@ -24,9 +24,9 @@ import type { Authorizer } from '../authorization/authorizer.ts';
 import type { FlowControl } from '../flow-control/flow-control.ts';
 import { isHeartbeat } from '../flow-control/heartbeats.ts';
 import type { Seat } from '../flow-control/seat.ts';
-import type { RequestInfo } from '../request/attributes.ts';
+import type { Attributes, RequestInfo } from '../request/attributes.ts';
 import { type Requester, type User, nodeNameOf } from '../request/user.ts';
-import { impersonate } from './impersonation.ts';
+import { impersonate, impersonateFor } from './impersonation.ts';
 import type { RequestMetrics } from './metrics.ts';
 
 export interface Filters {
@@ -118,13 +118,22 @@ export class FilteredCall {
   }
 
   /**
-   * Returns the user that the call runs as: the impersonated user, or the caller if there are no impersonation headers.
+   * Returns the user that a request of the call runs as: the impersonated user, or the caller if there are no impersonation headers.
    * @throws ApiError Forbidden if the impersonation is not allowed, or BadRequest if the headers are invalid.
    */
-  impersonate(caller: User): User | Promise<User> {
-    const { impersonation, signal } = this.head;
-    if (!impersonation) return caller;
-    return (this.#user ??= impersonate(this.filters.authorizer, caller, impersonation, signal));
+  async impersonate(caller: User, request: Attributes): Promise<User> {
+    const { impersonation: headers, signal } = this.head;
+    const { authorizer } = this.filters;
+    if (!headers) return caller;
+    try {
+      return await (this.#user ??= impersonate(authorizer, caller, headers, signal));
+    } catch (error) {
+      // The result of constrained impersonation is not kept, because it holds only for this request of a batch.
+      const user =
+        isReason(error, 'Forbidden') && (await impersonateFor(authorizer, { caller, headers, request, signal }));
+      if (!user) throw error;
+      return user;
+    }
   }
 
   get seat(): Seat | undefined {
@@ -212,7 +221,7 @@ export class FilteredRequest<Info extends RequestInfo> {
     const caller = (this.#caller = call.certifiedCaller ?? (await call.authenticate()));
     const info = (this.#info = this.#resolver.resolve());
     const { audited } = this;
-    const user = call.head.impersonation ? await call.impersonate(caller) : caller;
+    const user = call.head.impersonation ? await call.impersonate(caller, info.attributes) : caller;
     const impersonator = user === caller ? undefined : caller;
     if (impersonator) audited?.impersonated(user);
     if (isHeartbeat(info.attributes)) await flow.heartbeats.gather();

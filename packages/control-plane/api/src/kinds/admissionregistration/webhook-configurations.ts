@@ -119,6 +119,28 @@ function columns<T extends Configuration<Webhook>>(): readonly Column<T>[] {
   return [nameColumn, count, ageColumn];
 }
 
+/** The resources for which admission is never called, because authentication and authorization depend on them. */
+const excludedResources = [
+  'localsubjectaccessreviews.authorization.k8s.io',
+  'selfsubjectaccessreviews.authorization.k8s.io',
+  'selfsubjectreviews.authentication.k8s.io',
+  'selfsubjectrulesreviews.authorization.k8s.io',
+  'subjectaccessreviews.authorization.k8s.io',
+  'tokenreviews.authentication.k8s.io',
+];
+
+function warnings({ webhooks }: MutatingWebhookConfiguration | ValidatingWebhookConfiguration): readonly string[] {
+  return checkEach(webhooks, 'webhooks', ({ rules }, path) =>
+    checkEach(rules, `${path}.rules`, ({ apiGroups = [], resources = [] }, at) =>
+      excludedResources
+        .filter(
+          (name) => apiGroups.includes(name.replace(/^\w+\./u, '')) && resources.includes(name.replace(/\..*/u, '')),
+        )
+        .map((name) => `${at}: ${name} is excluded from admission webhooks; this rule will have no effect`),
+    ),
+  );
+}
+
 const shared = {
   group: 'admissionregistration.k8s.io',
   version: 'v1',
@@ -127,6 +149,7 @@ const shared = {
   nameRule: dnsSubdomainProblems,
   takesPlainFinalizers: true,
   validate,
+  warnings,
   strategy: { allowUnconditionalUpdate: false },
 } as const;
 
