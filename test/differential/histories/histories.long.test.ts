@@ -1,11 +1,12 @@
 /**
  * Compares Flotilla's controllers and scheduler with those of Kubernetes, by running the same histories (sequences of
- * steps) on both. A small test run, as in CI, has only the fixed histories. In a full run, the environment variable
+ * steps) on both. A small test run has only the fixed histories. In a full run, the environment variable
  * `HISTORIES` sets the number of random histories.
  */
 import { fullSizeOnly, seed } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { controlPlaneMissing } from '../../support/control-plane/control-plane.ts';
+import { skipWithout } from '../../support/programs.ts';
 import { type Observation, createTally, readPatterns } from '../accepted.ts';
 import { cases } from './cases.ts';
 import { compareHistories } from './compare.ts';
@@ -16,7 +17,7 @@ const count = Number(process.env['HISTORIES'] ?? 110);
 
 t.test(
   "Flotilla's control plane reaches the same state as that of Kubernetes after the same steps",
-  { skip: controlPlaneMissing() },
+  { skip: controlPlaneMissing() || skipWithout('upstream') },
   async (t) => {
     const planes = await startPlanes(t);
     const tally = createTally(readPatterns('Accepted differences in histories'));

@@ -72,7 +72,7 @@ const compared: readonly ResourceType[] = [
   serviceAccounts,
 ];
 
-/** Feature gates that the real components need, because Kubernetes enables them by default only from 1.35. */
+/** Feature gates that conda-forge's older release needs, because they are on by default only from 1.35. */
 const gates = '--feature-gates=DeploymentReplicaSetTerminatingReplicas=true,PodTopologyLabelsAdmission=true';
 /** Disables leader election, so that a leader cannot lose its Lease when the machine is busy. */
 const alone = ['--leader-elect=false'];

@@ -159,7 +159,7 @@ const atEmpty = ' at an empty collection';
 function comparableReview(review: JsonObject): JsonObject {
   const textOfRule = (rule: unknown): string => JSON.stringify(inOrder(rule));
   const status = Object.entries(review['status'] ?? {})
-    .filter(([key, value]) => key !== 'reason' || !/^RBAC: .* not found\]?$/u.test(textOf(value)))
+    .filter(([key, value]) => key !== 'reason' || !/^(?:rbac: )?RBAC: .* not found\]?$/u.test(textOf(value)))
     .map(([key, value]: [string, unknown]) => [key, Array.isArray(value) ? value.map(textOfRule).sort() : value]);
   return { ...review, status: Object.fromEntries(status) };
 }

@@ -5,6 +5,7 @@
 import { randomInt } from 'node:crypto';
 import { type EndStep, endAll } from '@flotilla/base';
 import { controlPlaneMissing } from '../../support/control-plane/control-plane.ts';
+import { skipWithout } from '../../support/programs.ts';
 import { realCases, record, recordedCases } from './cases.ts';
 import { isEffective } from './exchange.ts';
 import { compareCases, describeFindings, formatSummary } from './findings.ts';
@@ -33,7 +34,7 @@ const seeds = allSeeds.filter(
 );
 if (seeds.length === 0) fail(`KINDS=${KINDS} matches no kind; try KINDS=Pod,Service`);
 if (SHOW && SHOW !== 'accepted' && SHOW !== 'minor') fail(`SHOW must be accepted or minor, not "${SHOW}"`);
-const missing = !REPLAY && controlPlaneMissing();
+const missing = !REPLAY && (controlPlaneMissing() || skipWithout('upstream'));
 if (missing) fail(missing);
 
 /** Prints in full each request that changed the object, or for which the two responses differ. */

@@ -5,6 +5,7 @@
 import { seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { controlPlaneMissing } from '../../support/control-plane/control-plane.ts';
+import { skipWithout } from '../../support/programs.ts';
 import { realCases } from './cases.ts';
 import { compareCases, describeFindings, formatSummary } from './findings.ts';
 import { seeds } from './seeds.ts';
@@ -12,7 +13,7 @@ import { startOurServer } from './servers.ts';
 import { listWitnesses } from './witness-case.ts';
 
 /**
- * The cases to run. A small test run, as in CI, has the fixed cases that demonstrate the accepted differences from
+ * The cases to run. A small test run has the fixed cases that demonstrate the accepted differences from
  * Kubernetes, and one short case for each object in `seeds.yaml`.
  */
 const selection = sized<{ only?: number[]; writes: number }>({
@@ -22,7 +23,7 @@ const selection = sized<{ only?: number[]; writes: number }>({
 
 void t.test(
   'the API server accepts and rejects the same requests as kube-apiserver, and returns the same objects and managedFields',
-  { skip: controlPlaneMissing() },
+  { skip: controlPlaneMissing() || skipWithout('upstream') },
   async (t) => {
     const send = await startOurServer(t, seeds);
     const outcome = await compareCases({ cases: realCases(t, { seed, seeds, ...selection }), send, requests: 100_000 });

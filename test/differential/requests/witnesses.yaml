@@ -155,6 +155,7 @@
 - ResourceSlice: |
     apply by one
     dry-run update by two: .spec.devices[0].bindingConditions = []
+    dry-run merge patch: .spec.devices[0].attributes.a.versions = ["1.0.0"]
 - HorizontalPodAutoscaler: |
     create
     apply status by one: .status = {"desiredReplicas":1}

@@ -83,9 +83,6 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'differential/compose/compose.long.test.ts': [
         'Compose projects have the same histories on Flotilla as on Docker',
       ],
-      'differential/histories/histories.long.test.ts': [
-        'Flotilla and Kubernetes reach the same state after each step of random sequences of operations',
-      ],
       'differential/life-cycles/life-cycles.long.test.ts': [
         'each accepted difference between the kubelets still exists',
         'both kubelets agree on random life cycles',
@@ -389,6 +386,12 @@ export const allowedSkips: readonly AllowedSkips[] = [
     reason: 'needs a Go or Java build: make test-long',
     tests: {
       'conformance/h2spec.test.ts': ["Flotilla's HTTP/2 server passes all h2spec tests"],
+      'differential/histories/histories.long.test.ts': [
+        "Flotilla's control plane reaches the same state as that of Kubernetes after the same steps",
+      ],
+      'differential/requests/requests.long.test.ts': [
+        'the API server accepts and rejects the same requests as kube-apiserver, and returns the same objects and managedFields',
+      ],
       'kubernetes/custom-resources.test.ts': [
         'the API server responds like the real apiextensions-apiserver to random CRDs and to writes of their objects',
       ],

@@ -185,7 +185,7 @@ void t.test('the update and delete settings of the built-in kinds match the regi
   );
   t.equal(
     pluralsWith(({ deleteAnswer }) => deleteAnswer === 'object'),
-    'csidrivers csinodes deviceclasses devicetaintrules namespaces persistentvolumeclaims persistentvolumes pods podtemplates resourceclaims resourceclaimtemplates resourcequotas resourceslices serviceaccounts services storageclasses volumeattachments volumeattributesclasses',
+    'csidrivers csinodes deviceclasses namespaces persistentvolumeclaims persistentvolumes pods podtemplates resourceclaims resourceclaimtemplates resourcequotas resourceslices serviceaccounts services storageclasses volumeattachments volumeattributesclasses',
   );
   t.equal(
     pluralsWith(({ dependents }) => dependents === 'orphaned'),

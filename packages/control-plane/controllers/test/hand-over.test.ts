@@ -1,6 +1,6 @@
 /** Tests the end and the start of a leadership term, to check that nothing delays the next leader unnecessarily. */
 import { setImmediate as yieldTurn } from 'node:timers/promises';
-import { configMaps, controllerReference, deployments, pods } from '@flotilla/api';
+import { configMaps, controllerReference, deployments, notFound, pods } from '@flotilla/api';
 import {
   type Transport,
   clientOver,
@@ -56,6 +56,27 @@ t.test('a resource that cannot be listed does not delay controllers that do not 
   await cluster.startControllers();
   await cluster.clock.advance(100);
   t.equal((await cluster.pods()).length, 3);
+});
+
+t.test('the controllers run on an API server that lacks the newest resources, and write none of them', async (t) => {
+  const cluster = await startCluster({ nodes: 0 });
+  t.teardown(() => cluster.close());
+  const verbs = new Set<string>();
+  cluster.server.intercept = ({ ref: { group, resource }, verb }) => {
+    if (
+      !/^(podgroups|devicetaintrules|clustertrustbundles|podcertificaterequests|storageversionmigrations)$/.test(
+        resource,
+      )
+    )
+      return;
+    verbs.add(verb);
+    throw notFound({ group, resource }, '');
+  };
+  await cluster.client.resource(deployments).create(webDeployment());
+  await cluster.startControllers({ rootCa: 'a certificate' });
+  await cluster.clock.advance(100);
+  t.equal((await cluster.pods()).length, 3);
+  t.notOk(verbs.has('create'));
 });
 
 t.test(

@@ -27,7 +27,7 @@ export function fieldsResetByEndpoint({ target, subresource }: WriteRequest): re
   const rules = subresources.find(({ name }) => name === subresource)?.part?.rules;
   if (typeof rules === 'object') return rules.keeps ?? [];
   const hasStatus = subresources.some(({ name }) => name === 'status');
-  if (!hasStatus) return [];
+  if (!hasStatus) return strategy.updateKeeps ?? [];
   if (subresource !== 'status') return [['status'], ...(strategy.updateKeeps ?? [])];
   if (strategy.statusOwnsSpec) return [];
   return [['spec'], ...(target.kind.conversion ? [['metadata']] : (strategy.statusKeeps ?? []))];

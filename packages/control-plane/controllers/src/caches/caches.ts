@@ -3,7 +3,19 @@
  * process, even while it is not the leader. A standby controller manager can therefore take over without listing
  * anything.
  */
-import { type ContainerStatus, type KubeObject, type Pod, controllerOf, leases, pods } from '@flotilla/api';
+import {
+  type ContainerStatus,
+  type KubeObject,
+  type Pod,
+  clusterTrustBundles,
+  controllerOf,
+  deviceTaintRules,
+  leases,
+  podCertificateRequests,
+  podGroups,
+  pods,
+  storageVersionMigrations,
+} from '@flotilla/api';
 import {
   type ApiClient,
   type ChangeHandlers,
@@ -11,6 +23,7 @@ import {
   type InformerOptions,
   type ResourceType,
   createInformerFactory,
+  isNotFound,
   namespaceIndex,
   sharingParts,
   withoutManagedFields,
@@ -32,7 +45,7 @@ export interface Index<T extends KubeObject> {
  * `managedFields`, and cached pods also lack the status fields that `leanPod` drops.
  */
 export interface Cache<T extends KubeObject> {
-  /** The store revision that the cache has reached. */
+  /** The store revision that the cache has reached. It is 0 if the API server does not serve the resource. */
   readonly revision: number;
   readonly hasSynced: boolean;
   readonly size: number;
@@ -86,6 +99,16 @@ const activeOwnersMax = 4096;
  */
 const uidMaxLength = 64;
 
+/**
+ * The resources that an older or a differently configured API server may not serve. Their caches then count as empty, so
+ * that the other controllers still start.
+ */
+const optionalResources: ReadonlySet<string> = new Set(
+  [clusterTrustBundles, deviceTaintRules, podCertificateRequests, podGroups, storageVersionMigrations].map(
+    qualifiedResourceName,
+  ),
+);
+
 export const readHints = { omitManagedFields: true, coalesceMs };
 
 /** @param types the resources that controllers read. Asking for the cache of any other resource is a bug. */
@@ -114,10 +137,14 @@ export function createCaches(client: ApiClient, types: Iterable<ResourceType>, o
         return informer;
       }
       default:
-        return factory.informer(type, { transform: (object) => share(withoutManagedFields(object)) });
+        return factory.informer(type, {
+          transform: (object) => share(withoutManagedFields(object)),
+          isCollectionGone: (error) => Promise.resolve(isOptional(type) && isNotFound(error)),
+        });
     }
   };
-  const caches = new Map([...types].map((type) => [qualifiedResourceName(type), cacheOver(informerOf(type))]));
+  const informers = [...types].map((type) => ({ type, informer: informerOf(type) }));
+  const caches = new Map(informers.map(({ type, informer }) => [qualifiedResourceName(type), cacheOver(informer)]));
 
   return {
     of<T extends KubeObject>(type: ResourceType<T>) {
@@ -132,9 +159,15 @@ export function createCaches(client: ApiClient, types: Iterable<ResourceType>, o
     lastActivityOf: ({ metadata: { uid = '', resourceVersion } }) =>
       Math.max(Number(resourceVersion), podActivity.get(uid) ?? 0),
     start: (group) => factory.start(group),
-    waitForRevision: (revision, signal) => factory.waitForRevision(revision, signal),
+    async waitForRevision(revision, signal) {
+      await factory.waitForSync(signal);
+      const served = informers.filter(({ type, informer }) => informer.revision > 0 || !isOptional(type));
+      await Promise.all(served.map(({ informer }) => informer.waitForRevision(revision, signal)));
+    },
   };
 }
+
+const isOptional = (type: ResourceType): boolean => optionalResources.has(qualifiedResourceName(type));
 
 /**
  * Returns the pod without the status fields that differ from pod to pod and that no controller reads. Because cached

@@ -8,6 +8,8 @@ import { isAlreadyExists, isInvalid, unlessNotFound } from '@flotilla/api-client
 import { type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
 
 const signerName = 'kubernetes.io/kube-apiserver-serving';
+/** How often to check whether the API server has begun to serve ClusterTrustBundles, in milliseconds. */
+const notServedRetryMs = 60_000;
 
 export const trustBundlePublisher: ControllerDefinition = {
   name: 'kube-apiserver-serving-clustertrustbundle-publisher-controller',
@@ -24,6 +26,7 @@ export const trustBundlePublisher: ControllerDefinition = {
     queue.add(name);
     return async (_, signal) => {
       const [cache, bundles] = [caches.of(clusterTrustBundles), client.resource(clusterTrustBundles)];
+      if (cache.revision === 0) return { requeueAfterMs: notServedRetryMs };
       const present = cache.get(name);
       try {
         const { apiVersion, kind } = clusterTrustBundles;

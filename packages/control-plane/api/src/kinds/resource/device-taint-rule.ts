@@ -57,7 +57,6 @@ export const deviceTaintRules = defineKind<DeviceTaintRule>({
   raisesGeneration: whenFieldChanged('spec'),
   strategy: {
     allowUnconditionalUpdate: false,
-    deleteAnswer: 'object',
     defaultTimes: (rule, now) => withTimeAdded(rule, rule.spec.taint.timeAdded ?? now),
     // `tolerationSeconds` count from `timeAdded`, so a new effect starts them again unless the client sets the time.
     prepareForUpdate(rule, { spec: { taint: old } }, now) {

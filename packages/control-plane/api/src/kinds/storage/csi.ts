@@ -114,6 +114,7 @@ export const csiDrivers = defineKind<CSIDriver>({
         volumeLifecycleModes: ['Persistent'],
         requiresRepublish: false,
         seLinuxMount: false,
+        preventPodSchedulingIfMissing: false,
       },
       object.spec,
     ),
@@ -196,7 +197,7 @@ export const csiNodes = defineKind<CSINode>({
   ],
   validate: validateCsiNode,
   validateUpdate: (object, old) => [...validateCsiNode(object), ...driverChanges(object, old)],
-  strategy: { allowUnconditionalUpdate: false, deleteAnswer: 'object' },
+  strategy: { allowUnconditionalUpdate: false, deleteAnswer: 'object', updateKeeps: [['status']] },
 });
 
 function validateAttachment({ spec }: VolumeAttachment): readonly FieldError[] {
