@@ -8,7 +8,10 @@ import type { ApiClient, ResourceType } from '../client/client.ts';
 import { type Informer, type InformerOptions, createInformer } from './informer.ts';
 
 /** The informer options that can be set separately for each kind. */
-export type KindInformerOptions<T extends KubeObject> = Pick<InformerOptions<T>, 'indexers' | 'transform' | 'hints'>;
+export type KindInformerOptions<T extends KubeObject> = Pick<
+  InformerOptions<T>,
+  'indexers' | 'transform' | 'hints' | 'isCollectionGone'
+>;
 
 export interface InformerFactory {
   /**
