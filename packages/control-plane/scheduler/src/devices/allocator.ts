@@ -55,6 +55,7 @@ const depthMax = 1024;
 interface Constraint {
   readonly attribute: string;
   readonly isMatch: boolean;
+  readonly valueOn: (device: Device) => string | undefined;
   /** The attribute's values on the devices that were chosen so far. */
   readonly values: string[];
 }
@@ -86,6 +87,7 @@ function optionsOf(demand: Demand, classes: AllocatorInput['classes']): readonly
     names,
     attribute: matchAttribute ?? distinctAttribute ?? '',
     isMatch: matchAttribute !== undefined,
+    valueOn: attributeReader(matchAttribute ?? distinctAttribute ?? ''),
     values: [],
   }));
   return requests.map((one) =>
@@ -103,6 +105,14 @@ function attributeOf({ pool, spec: { attributes = {} } }: Device, name: string):
   const short = name.slice(pool.driver.length + 1);
   const found = attributes[name] ?? (isOwn && Object.hasOwn(attributes, short) ? attributes[short] : undefined);
   return found && `${found.int}|${found.bool}|${found.version}|${found.string === undefined ? '' : `"${found.string}`}`;
+}
+
+function attributeReader(name: string): Constraint['valueOn'] {
+  const known = new Map<Device, string | undefined>();
+  return (device) => {
+    if (!known.has(device)) known.set(device, attributeOf(device, name));
+    return known.get(device);
+  };
 }
 
 const isShareable = ({ spec }: Device): boolean => spec.allowMultipleAllocations === true;
@@ -201,8 +211,8 @@ class Search {
           return `too little is left of the counter ${counter}`;
       }
     }
-    for (const { attribute, isMatch, values } of constraints) {
-      const value = attributeOf(device, attribute);
+    for (const { attribute, isMatch, values, valueOn } of constraints) {
+      const value = valueOn(device);
       const holds = value !== undefined && (isMatch ? value === (values[0] ?? value) : !values.includes(value));
       if (!holds)
         return `it would break the constraint ${isMatch ? 'matchAttribute' : 'distinctAttribute'}: ${attribute}`;
@@ -232,7 +242,7 @@ class Search {
     this.choices.push(choice);
     chosen.push(choice);
     this.#chosen.set(device, chosen);
-    for (const { attribute, values } of option.constraints) values.push(attributeOf(device, attribute) ?? '');
+    for (const { valueOn, values } of option.constraints) values.push(valueOn(device) ?? '');
   }
 
   /** Returns a string that two devices have in common only if swapping them turns every solution into a solution. */
@@ -249,7 +259,10 @@ class Search {
             ]);
       const kinds = new Map<Device, string>();
       for (const [i, option] of options.entries()) {
-        for (const { device: one } of this.#candidatesOf(option).list) {
+        const { list } = this.#candidatesOf(option);
+        this.#input.work.left -= list.length;
+        if (this.#isOver()) break;
+        for (const { device: one } of list) {
           // With admin access a device can be chosen twice, so its earlier choices distinguish it from the others.
           kinds.set(one, `${kinds.get(one) ?? describe(one)} ${option.request.adminAccess === true ? one.id : i}`);
         }

@@ -1,9 +1,9 @@
 /** Finds the devices on one node that could serve one request, before the other requests are considered. */
 import { type SelectorResult, compileDeviceSelector, type resourceV1 as v1, tolerates } from '@flotilla/api';
-import { memoizeRecent } from '@flotilla/base';
+import { memoizeRecent, memoizedWeakly } from '@flotilla/base';
 import { type Consumption, consumptionOf, exhaustedCapacity } from './capacity.ts';
 import type { Offer } from './inventory.ts';
-import type { Device } from './pool.ts';
+import type { Device, Pool } from './pool.ts';
 import type { Usage } from './usage.ts';
 
 /** The number of steps that the allocator may still take. It gives up when the number falls below 0. */
@@ -84,26 +84,36 @@ function obstacleTo({ device, consumption }: Candidate, request: Request, usage:
   return taint && `with the untolerated taint ${taint.key}`;
 }
 
-export function findCandidates(
+/** What a request finds among some devices of one pool. */
+interface Scan {
+  readonly list: readonly Candidate[];
+  /** The number of the class's devices that each obstacle keeps from being candidates. */
+  readonly obstacles: ReadonlyMap<string, number>;
+  readonly classSize: number;
+  /** The number of devices that would be candidates if they were free and untainted. */
+  readonly suitable: number;
+  readonly error: string | undefined;
+}
+
+function scan(
+  devices: readonly Device[],
   request: Request,
   deviceClass: v1.DeviceClass,
-  { offer, usage, work }: Supply,
-): Candidates {
+  { usage, work }: Supply,
+): Scan {
   const isOfClass = matcherOf(deviceClass.spec.selectors, work);
   const isSelected = matcherOf(request.selectors, work);
-  const wantsAll = request.allocationMode === 'All';
   const list: Candidate[] = [];
-  work.left -= offer.devices.length / devicesPerStep;
+  work.left -= devices.length / devicesPerStep;
   const obstacles = new Map<string, number>();
-  let [classSize, suitable, error] = [0, 0, undefined as string | undefined];
-  for (const device of offer.devices) {
+  let [classSize, suitable] = [0, 0];
+  for (const device of devices) {
     const ofClass = isOfClass(device);
     if (ofClass === false) continue;
     classSize++;
     const matches = ofClass === true ? isSelected(device) : `class ${deviceClass.metadata.name}: ${ofClass}`;
-    if (typeof matches === 'string' && (wantsAll || !usage.of(device)?.owners)) {
-      error = matches;
-      break;
+    if (typeof matches === 'string' && (request.allocationMode === 'All' || !usage.of(device)?.owners)) {
+      return { list, obstacles, classSize, suitable, error: matches };
     }
     const consumption = matches === true ? consumptionOf(request.capacity, device.spec) : undefined;
     const candidate = consumption && { device, consumption };
@@ -113,13 +123,54 @@ export function findCandidates(
     if (obstacle !== undefined) obstacles.set(obstacle, (obstacles.get(obstacle) ?? 0) + 1);
     else if (candidate) list.push(candidate);
   }
+  return { list, obstacles, classSize, suitable, error: undefined };
+}
+
+/** The latest scan of each pool's networked devices for each request. All nodes that can use them share it. */
+const sharedScans = memoizedWeakly(
+  (_pool: Pool) =>
+    new WeakMap<Request, { readonly deviceClass: v1.DeviceClass; readonly version: number; readonly found: Scan }>(),
+);
+
+function scanPart(devices: readonly Device[], request: Request, deviceClass: v1.DeviceClass, supply: Supply): Scan {
+  const pool = devices[0]?.pool;
+  if (devices !== pool?.networked) return scan(devices, request, deviceClass, supply);
+  const [known, version] = [sharedScans(pool).get(request), supply.usage.versionOf(pool)];
+  if (known?.deviceClass === deviceClass && known.version === version) return known.found;
+  const found = scan(devices, request, deviceClass, supply);
+  if (supply.work.left >= 0) sharedScans(pool).set(request, { deviceClass, version, found });
+  return found;
+}
+
+function describeLack(scans: readonly Scan[]): string {
+  const counts = new Map([['free', 0]]);
+  for (const [state, number] of scans.flatMap(({ list, obstacles }) => [
+    ['free', list.length] as const,
+    ...obstacles,
+  ])) {
+    counts.set(state, (counts.get(state) ?? 0) + number);
+  }
+  return [...counts].map(([state, number]) => `${number} ${state}`).join(', ');
+}
+
+export function findCandidates(request: Request, deviceClass: v1.DeviceClass, supply: Supply): Candidates {
+  const scans: Scan[] = [];
+  let list: readonly Candidate[] = [];
+  let [classSize, suitable, error] = [0, 0, undefined as string | undefined];
+  for (const devices of supply.offer.parts) {
+    const found = scanPart(devices, request, deviceClass, supply);
+    scans.push(found);
+    if (found.list.length > 0) list = list.length === 0 ? found.list : list.concat(found.list);
+    [classSize, suitable, error] = [classSize + found.classSize, suitable + found.suitable, found.error];
+    if (error !== undefined) break;
+  }
+  const wantsAll = request.allocationMode === 'All';
   const needed = wantsAll ? Math.max(1, suitable) : (request.count ?? 1);
-  const [unusable] = offer.unusable;
+  const [unusable] = supply.offer.unusable;
   const isEnough = list.length >= needed && !(wantsAll && (unusable ?? error));
   if (isEnough) return { list, count: needed, classSize, lack: undefined, error };
   const wanted = `${wantsAll ? 'all devices' : count(needed, 'device')} of class ${deviceClass.metadata.name}`;
-  const found = [`${list.length} free`, ...[...obstacles].map(([obstacle, number]) => `${number} ${obstacle}`)];
-  const has = classSize === 0 ? 'none' : found.join(', ');
+  const has = classSize === 0 ? 'none' : describeLack(scans);
   const pool = unusable ? `; pool ${unusable.key} ${unusable.problem}` : '';
   return { list, count: needed, classSize, lack: `needs ${wanted}, and it has ${has}${pool}`, error };
 }

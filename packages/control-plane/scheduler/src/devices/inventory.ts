@@ -7,7 +7,10 @@ import { type Device, type Pool, buildPool, poolKeyOf, reaches } from './pool.ts
 
 /** The devices that one node can use, in the order in which the allocator tries them. */
 export interface Offer {
-  readonly devices: readonly Device[];
+  /** Each part has devices of one pool. If they are all of the pool's networked devices, it is that very array. */
+  readonly parts: readonly (readonly Device[])[];
+  /** The number of devices. */
+  readonly size: number;
   /** The incomplete or invalid pools whose devices the node could otherwise use. */
   readonly unusable: readonly Pool[];
 }
@@ -113,11 +116,18 @@ export class Inventory {
     if (known) return known;
     const { name } = node.metadata;
     const pools = [...new Set([...(this.#localPools.get(name) ?? []), ...this.#networkedPools])].sort(byPreference);
-    const offer = { devices: [] as Device[], unusable: [] as Pool[] };
+    const offer = { parts: [] as (readonly Device[])[], size: 0, unusable: [] as Pool[] };
     for (const pool of pools) {
-      const devices = [...(pool.local.get(name) ?? []), ...pool.networked.filter(({ reach }) => reaches(reach, node))];
-      if (pool.problem === undefined) for (const device of devices) offer.devices.push(device);
-      else if (devices.length > 0) offer.unusable.push(pool);
+      const near = new Set([...pool.reaches].filter((reach) => reaches(reach, node)));
+      if (near.size === 0 && !pool.local.has(name)) continue;
+      const networked =
+        near.size === pool.reaches.size ? pool.networked : pool.networked.filter(({ reach }) => near.has(reach));
+      const parts = [pool.local.get(name) ?? [], networked].filter((part) => part.length > 0);
+      if (pool.problem !== undefined && parts.length > 0) offer.unusable.push(pool);
+      for (const part of pool.problem === undefined ? parts : []) {
+        offer.parts.push(part);
+        offer.size += part.length;
+      }
     }
     this.#offers.set(node, offer);
     return offer;

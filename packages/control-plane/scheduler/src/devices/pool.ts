@@ -37,6 +37,8 @@ export interface Pool {
   readonly local: ReadonlyMap<string, readonly Device[]>;
   /** The devices that a node selector or `allNodes` offers to several nodes. */
   readonly networked: readonly Device[];
+  /** The distinct `reach` objects of the networked devices. */
+  readonly reaches: ReadonlySet<Reach>;
   readonly hasBindingConditions: boolean;
 }
 
@@ -112,6 +114,7 @@ export function buildPool(all: readonly v1.ResourceSlice[], rules: readonly v1.D
     devices: new Map<string, Device>(),
     local: new Map<string, Device[]>(),
     networked: [] as Device[],
+    reaches: new Set<Reach>(),
     hasBindingConditions: false,
   };
   for (const slice of slices) {
@@ -125,8 +128,10 @@ export function buildPool(all: readonly v1.ResourceSlice[], rules: readonly v1.D
       const device = { id: `${pool.key}/${spec.name}`, pool, spec, reach, taints, counters: counterAmounts(consumed) };
       pool.devices.set(spec.name, device);
       pool.hasBindingConditions ||= spec.bindingConditions !== undefined;
-      if (!reach.nodeName) pool.networked.push(device);
-      else if (!pool.local.get(reach.nodeName)?.push(device)) pool.local.set(reach.nodeName, [device]);
+      if (!reach.nodeName) {
+        pool.networked.push(device);
+        pool.reaches.add(reach);
+      } else if (!pool.local.get(reach.nodeName)?.push(device)) pool.local.set(reach.nodeName, [device]);
     }
   }
   pool.problem = problemOf(slices, pool);

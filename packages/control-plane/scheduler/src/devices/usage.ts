@@ -11,6 +11,7 @@ export interface DeviceUse {
 }
 
 interface PoolUse {
+  version: number;
   readonly devices: Map<string, { owners: number; shares: number; readonly consumed: Map<string, bigint> }>;
   counters: { readonly pool: Pool; readonly consumed: Amounts } | undefined;
 }
@@ -27,6 +28,12 @@ export function addAmounts(
 
 export class Usage {
   readonly #pools = new Map<string, PoolUse>();
+  #changes = 0;
+
+  /** Returns a number that is the same for two states only if they use the pool's devices alike. */
+  versionOf(pool: Pool): number {
+    return this.#pools.get(pool.key)?.version ?? 0;
+  }
 
   /** Returns the allocations of a device, or undefined if it has none. */
   of({ pool, spec }: Device): DeviceUse | undefined {
@@ -49,12 +56,13 @@ export class Usage {
     const { driver, pool, device, adminAccess, shareID, consumedCapacity = {} } = result;
     if (adminAccess === true) return;
     const key = poolKeyOf(driver, pool);
-    const poolUse: PoolUse = this.#pools.get(key) ?? { devices: new Map(), counters: undefined };
+    const poolUse: PoolUse = this.#pools.get(key) ?? { version: 0, devices: new Map(), counters: undefined };
     const use = poolUse.devices.get(device) ?? { owners: 0, shares: 0, consumed: new Map<string, bigint>() };
     use[shareID === undefined ? 'owners' : 'shares'] += sign;
     const amounts = Object.entries(consumedCapacity).map(([name, value]) => [name, nanosOf(value)] as const);
     addAmounts(use.consumed, amounts, sign);
     poolUse.counters = undefined;
+    poolUse.version = ++this.#changes;
     if (use.owners + use.shares > 0) poolUse.devices.set(device, use);
     else poolUse.devices.delete(device);
     if (poolUse.devices.size > 0) this.#pools.set(key, poolUse);

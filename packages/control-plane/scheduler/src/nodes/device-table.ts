@@ -60,8 +60,8 @@ export interface DevicePlan {
 
 export type Fit = Allocation | { readonly outcome: 'elsewhere'; readonly claim: string };
 
-/** The allocator's maximum work for one pod on one node. It takes about 20 ms. */
-export const nodeWorkMax = 200_000;
+/** The allocator's maximum work for one pod on one node. */
+export const nodeWorkMax = 100_000;
 /** Kubernetes' limit on the consumers of one claim. */
 const consumersMax = 256;
 const extendedName = 'for extended resources';
@@ -194,7 +194,7 @@ export class DeviceTable {
       return { outcome: 'elsewhere', claim: extendedName };
     const demands = extended && !earlier ? [...unallocated, { name: extendedName, devices: extended }] : unallocated;
     const whole = this.inventory.offerOn(node);
-    const offer = only ? { ...whole, devices: whole.devices.filter(({ id }) => only.has(id)) } : whole;
+    const offer = only ? { ...whole, parts: whole.parts.map((part) => part.filter(({ id }) => only.has(id))) } : whole;
     return allocate({ demands, classes, offer, usage: this.ledger.usage, work });
   }
 

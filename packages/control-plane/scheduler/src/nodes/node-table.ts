@@ -348,7 +348,7 @@ export class NodeTable {
   #rowsNear(pool: Pool): readonly number[] {
     const known = this.#poolRows.get(pool);
     if (known?.nodesVersion === this.#nodesVersion) return known.rows;
-    const selections = [...new Set(pool.networked.map(({ reach }) => reach))];
+    const selections = [...pool.reaches];
     const rows = [...this.rows()].filter(
       (row) => pool.local.has(this.nameOf(row)) || selections.some((reach) => reaches(reach, this.node(row))),
     );

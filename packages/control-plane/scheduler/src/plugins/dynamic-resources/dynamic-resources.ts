@@ -5,16 +5,16 @@
  */
 import { type Pod, pods, resourceClaims, type resourceV1 as v1 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import { OperatingError, memoizedWeakly, sleep } from '@flotilla/base';
+import { OperatingError, sleep } from '@flotilla/base';
 import { allocatesAlike } from '../../devices/claim-ledger.ts';
-import { type DevicePlan, type Fit, type Needs, type PlannedClaim, nodeWorkMax } from '../../nodes/device-table.ts';
+import type { DevicePlan, Fit, Needs, PlannedClaim } from '../../nodes/device-table.ts';
 import { resolveClaims } from '../../devices/pod-claims.ts';
 import { normalizeProportional } from '../../framework/normalize.ts';
 import type { Plugin, PluginContext, Setback } from '../../framework/plugin.ts';
 import type { Rejection } from '../../framework/rejection.ts';
-import type { NodeTable } from '../../nodes/node-table.ts';
 import { hasBindingConditions, readinessOf } from './binding-conditions.ts';
 import { ClaimWriter } from './claim-writer.ts';
+import { WorkBudget, signatureOf } from './work-budget.ts';
 
 export interface DynamicResourcesArgs {
   /** Seconds to wait for the binding conditions of a pod's devices. Default: 600. */
@@ -28,15 +28,9 @@ const timedOut: Rejection = {
   resolvable: false,
   remedy: 'its devices can be combined in too many ways, so narrow the selectors or split the claims',
 };
-/** The work that every node gets for each attempt, besides one step for each of its devices. */
-const freeWork = 256;
-/** The further work that all nodes share in one attempt. */
-const attemptWorkMax = 3 * nodeWorkMax;
 /** The maximum length of a prioritized list. Its first entry scores this much, and each later one 1 less. */
 const subrequestsMax = 8;
 const pollMs = 100;
-
-const textOf = memoizedWeakly((part: object) => ({ text: JSON.stringify(part) }));
 
 function rejectionFor(fit: Fit): Rejection | undefined {
   switch (fit.outcome) {
@@ -50,32 +44,6 @@ function rejectionFor(fit: Fit): Rejection | undefined {
       return { reasons: [fit.message], resolvable: false, isError: true };
     case 'exhausted':
       return timedOut;
-  }
-}
-
-/**
- * Shares the allocator's work among the nodes, so that a claim with many combinations can't stall other pods. A node
- * whose search was cut short because the others had used up the work is searched again in the next attempt.
- */
-class WorkBudget {
-  #left = attemptWorkMax;
-  readonly #shortened = new Set<number>();
-
-  beginAttempt(nodes: NodeTable): void {
-    this.#left = attemptWorkMax;
-    for (const row of this.#shortened) nodes.changes.add(row);
-    this.#shortened.clear();
-  }
-
-  fit(needs: Needs, nodes: NodeTable, row: number): Fit {
-    const node = nodes.node(row);
-    const free = freeWork + nodes.devices.inventory.offerOn(node).devices.length;
-    const granted = Math.min(nodeWorkMax, Math.max(0, this.#left));
-    const work = { left: free + granted };
-    const fit = nodes.devices.fit(needs, node, work);
-    this.#left -= Math.max(0, granted - Math.max(0, work.left));
-    if (fit.outcome === 'exhausted' && granted < nodeWorkMax) this.#shortened.add(row);
-    return fit;
   }
 }
 
@@ -108,21 +76,15 @@ export function dynamicResources(
       const needs = nodes.devices.needsOf(pod);
       if (needs === undefined) return '';
       if (typeof needs === 'string' || needs.earlier || hasFailedClaim(needs)) return undefined;
-      budget.beginAttempt(nodes);
-      const parts = [
-        nodes.devices.inventory.classesVersion,
-        ...needs.allocated.map(({ name, allocation }) => `${name}@${JSON.stringify(allocation.nodeSelector)}`),
-        ...needs.unallocated.map(({ name, devices }) => name + textOf(devices).text),
-        needs.backed.length > 0 && textOf(pod.spec).text,
-      ];
-      return parts.join(' ');
+      budget.beginAttempt(needs, nodes);
+      return `${nodes.devices.inventory.classesVersion} ${signatureOf(needs)}`;
     },
     preFilter(pod, nodes) {
       const needs = nodes.devices.needsOf(pod);
       if (needs === undefined) return { outcome: 'skip' };
       if (typeof needs === 'string') return { outcome: 'reject', rejection: { reasons: [needs], resolvable: false } };
       if (hasFailedClaim(needs)) return { outcome: 'reject', rejection: { reasons: notAvailable, resolvable: false } };
-      budget.beginAttempt(nodes);
+      budget.beginAttempt(needs, nodes);
       return { outcome: 'filter', state: needs };
     },
     filter: (_pod, nodes, row, needs) => rejectionFor(budget.fit(needs, nodes, row)),
