@@ -3,7 +3,16 @@
  * differs from the desired status, even if another writer has changed it. Otherwise it is written only every five
  * minutes, because the node's Lease serves as the heartbeat.
  */
-import { timestamp, deepEqual, isReason, nodes, type Node, type NodeCondition, type NodeStatus } from '@flotilla/api';
+import {
+  timestamp,
+  deepEqual,
+  isExtended,
+  isReason,
+  nodes,
+  type Node,
+  type NodeCondition,
+  type NodeStatus,
+} from '@flotilla/api';
 import { createInformer, isAlreadyExists, isNotFound, type ApiClient, type Informer } from '@flotilla/api-client';
 import {
   type Clock,
@@ -151,7 +160,9 @@ async function converge(options: NodeStatusOptions, { informer, due, signal }: P
     pressure: options.pressure(),
     nowMs: clock.wallMs(),
   });
-  const wanted: NodeStatus = { ...fixedStatusOf(options), conditions };
+  const own = fixedStatusOf(options);
+  const { advertised, withdrawn } = extendedResourcesOf(known, own);
+  const wanted: NodeStatus = { ...own, allocatable: { ...advertised, ...own.allocatable }, conditions };
   const images = await imagesOf(options);
   const missing = Object.entries(labels).filter(([key, value]) => known.metadata.labels?.[key] !== value);
   let node: Node | undefined;
@@ -160,7 +171,7 @@ async function converge(options: NodeStatusOptions, { informer, due, signal }: P
     node = await resource.patch({ name }, { type: 'application/strategic-merge-patch+json', body }, { signal });
   }
   const hasImages = images === undefined || deepEqual(known.status?.images ?? [], images);
-  if (!due && hasImages && isCurrent(known.status, wanted)) return node;
+  if (!due && hasImages && withdrawn.length === 0 && isCurrent(known.status, wanted)) return node;
   const heartbeat = timestamp(clock.wallMs());
   // Replace the whole list, because a strategic merge patch merges addresses by type, and a dual-stack node has two
   // addresses of the same type.
@@ -168,6 +179,7 @@ async function converge(options: NodeStatusOptions, { informer, due, signal }: P
   const body = {
     status: {
       ...wanted,
+      allocatable: { ...wanted.allocatable, ...Object.fromEntries(withdrawn.map((resource) => [resource, null])) },
       addresses,
       images,
       conditions: conditions.map((one) => ({ ...one, lastHeartbeatTime: heartbeat })),
@@ -178,6 +190,19 @@ async function converge(options: NodeStatusOptions, { informer, due, signal }: P
     if (isReason(error, 'Forbidden')) await releaseOldAddresses(options, known, signal);
     throw error;
   });
+}
+
+/**
+ * An administrator advertises an extended resource by adding it to the Node's capacity. Returns those resources, which
+ * are all allocatable, and the allocatable ones that were removed from the capacity.
+ */
+function extendedResourcesOf({ status }: Node, own: NodeStatus) {
+  const { capacity = {}, allocatable = {} } = status ?? {};
+  const isForeign = (resource: string): boolean => isExtended(resource) && own.capacity?.[resource] === undefined;
+  return {
+    advertised: Object.fromEntries(Object.entries(capacity).filter(([resource]) => isForeign(resource))),
+    withdrawn: Object.keys(allocatable).filter((resource) => isForeign(resource) && capacity[resource] === undefined),
+  };
 }
 
 /**

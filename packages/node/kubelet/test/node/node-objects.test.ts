@@ -99,6 +99,21 @@ t.test('the Node is written when its status changes, and otherwise every five mi
   checkFields(t, await report(), { writes: ['patch status'], Ready: times });
 });
 
+t.test("an extended resource is allocatable while it is in the Node's capacity", async (t) => {
+  const f = new Fixture(t);
+  const { updater, report, resource } = openNode(f);
+  updater.start(f.group);
+  await report();
+  const allocatableWith = async (amount: string | null) => {
+    const body = { status: { capacity: { 'a.b/dongle': amount } } };
+    await resource.patch({ name: 'node-1' }, { type: 'application/merge-patch+json', body }, { subresource: 'status' });
+    await report();
+    return (await report()).status?.allocatable;
+  };
+  t.same(await allocatableWith('4'), { cpu: '1', 'a.b/gpu': '3', 'a.b/dongle': '4' });
+  t.same(await allocatableWith(null), { cpu: '1', 'a.b/gpu': '3' });
+});
+
 t.test("the Node's conditions follow the pressure and the runtime, and its largest images come first", async (t) => {
   const f = new Fixture(t);
   const { updater, report } = openNode(f);
