@@ -64,6 +64,8 @@ async function connectContainer(
   const input = stdin ? stdio.write() : undefined;
   // With `stdinOnce`, the container's stdin is closed when the client closes its input.
   if (isOnce) input?.once('close', () => markHandled(stdio.closeStdin()));
+  // Otherwise that ends the session, as with containerd and Docker. The container gets a moment to answer the last input.
+  else input?.once('finish', () => clock.after(silenceMs, () => over.abort(), { unref: true }));
   const end = (): void => {
     unfollow();
     over.abort();

@@ -1,4 +1,5 @@
 /** Tests exec probes, exec and attach in the process runtime, where containers are plain host processes. */
+import { once } from 'node:events';
 import { getEventListeners, once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -175,6 +176,21 @@ t.test(
     client.stdin?.write('one\n');
     t.equal(await text(client.stdout), 'one\r\nsized one\r\n');
     client.leave();
+  },
+);
+
+t.test(
+  "without stdinOnce, the end of a client's input ends its session, and leaves the container's stdin open",
+  async (t) => {
+    const { streaming, start, clock } = await openStreaming(t);
+    const id = await start('exec cat', { stdin: true, log_path: '0.log' });
+    for (const line of ['one\n', 'two\n']) {
+      const client = await streaming().attach({ container_id: id, stdin: true });
+      client.stdin?.end(line);
+      t.equal(String((await once(client.stdout, 'data'))[0]), line);
+      await clock.advance(1000);
+      t.equal(await client.ended, 0);
+    }
   },
 );
 
