@@ -2,7 +2,8 @@
 #
 # A test may be listed only if it is disruptive; needs a cloud, SSH, special hardware or a feature gate that is off by
 # default; asserts internals of the Go programs; or has failed on the real Kubernetes with the same images.
-# `labels` are Ginkgo labels, and `tests` are parts of full names.
+# `labels` are Ginkgo labels, `tests` are parts of full names, and `patterns` are regular expressions for those.
+# An entry with `without` applies only on a machine that lacks what it names.
 
 - reason: They are disruptive.
   labels: [Disruptive]
@@ -15,3 +16,38 @@
 
 - reason: It asserts the names of kube-apiserver's start-up hooks.
   tests: [health handlers should contain necessary checks]
+
+- reason: They need a cloud's load balancers, or GPUs.
+  labels: [Feature:LoadBalancer, Feature:GPUDevicePlugin]
+
+- reason: They need SSH.
+  tests: [should return the kubelet logs since the current date and time]
+
+- reason: They look for CoreDNS's pods, and edit its Corefile.
+  tests: [DNS configMap nameserver]
+
+- reason: It looks for a process that is named `kubelet`.
+  labels: [Feature:KubeletInUserNamespace]
+
+- reason: They read a volume at its path in the Go kubelet's private directory.
+  tests: [should support volume SELinux relabeling]
+
+- reason: They need the internet, and fail on Kubernetes too.
+  labels: [Feature:Networking-IPv4, Feature:Networking-IPv6, Feature:Networking-DNS]
+
+- reason: It needs a credential provider and its private registry, and fails on Kubernetes too.
+  labels: [Feature:KubeletCredentialProviders]
+
+- reason: It needs --terminated-pod-gc-threshold=100, and fails on Kubernetes too.
+  labels: [Feature:PodGarbageCollector]
+
+- reason: They expect an oom_score_adj of -997 in a restarted container, and fail on Kubernetes too.
+  without: CAP_SYS_RESOURCE
+  patterns:
+    - 'guaranteed qos .* (cpu|mem) restart .*resizing cpu & mem in'
+    - 'guaranteed qos .* cpu (& mem )?restart .*resizing (only pod-level )?cpu( \[|$)'
+    - 'guaranteed qos .* mem restart .*resizing (only pod-level )?mem( \[|$)'
+
+- reason: It adds a dummy interface, and fails on Kubernetes too.
+  without: dummy interfaces
+  tests: [PrivilegedPod should enable privileged commands]

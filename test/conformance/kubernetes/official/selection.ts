@@ -1,4 +1,5 @@
 /** Decides which of Kubernetes' tests belong to a run, and expresses that as flags of Ginkgo. */
+import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
@@ -24,12 +25,28 @@ interface LeftOut {
   readonly labels?: readonly string[];
   /** Parts of the tests' full names. */
   readonly tests?: readonly string[];
+  /** Regular expressions for the tests' full names. */
+  readonly patterns?: readonly string[];
+  /** If set, the tests are left out only on a machine that lacks this. */
+  readonly without?: keyof typeof machineHas;
 }
 
 const groups = ['api-machinery', 'apps', 'auth', 'cli', 'instrumentation', 'network', 'node', 'scheduling'];
 
-const readLeftOut = (): readonly LeftOut[] =>
-  parse(readFileSync(join(root, 'test/conformance/kubernetes/official/left-out.yaml'), 'utf8')) as LeftOut[];
+const succeeds = (...argv: readonly string[]): boolean => spawnSync('unshare', ['--net', ...argv]).status === 0;
+
+const machineHas = {
+  CAP_SYS_RESOURCE: () => succeeds('sh', '-c', 'echo -997 >/proc/self/oom_score_adj'),
+  'dummy interfaces': () => succeeds('ip', 'link', 'add', 'dummy1', 'type', 'dummy'),
+  SCTP: () => succeeds('perl', '-e', 'socket(my $socket, 2, 1, 132) or exit 1'),
+};
+
+function readLeftOut(): readonly LeftOut[] {
+  const text = readFileSync(join(root, 'test/conformance/kubernetes/official/left-out.yaml'), 'utf8');
+  return (parse(text) as LeftOut[]).filter(({ without }) => without === undefined || !machineHas[without]());
+}
+
+const literally = (text: string): string => text.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
 
 export function selectionFlags({ target, suite, focus, labels }: Selection): readonly string[] {
   const leftOut = suite === 'other' ? readLeftOut() : [];
@@ -44,10 +61,10 @@ export function selectionFlags({ target, suite, focus, labels }: Selection): rea
     ...(target === 'user' && suite !== 'all' ? ['!Environment:NotInUserNS'] : []),
     ...(labels ? [labels] : []),
   ];
-  const skipped = leftOut.flatMap(({ tests = [] }) => tests);
+  const skipped = leftOut.flatMap(({ tests = [], patterns = [] }) => [...tests.map(literally), ...patterns]);
   return [
     `--label-filter=${filters.map((filter) => `(${filter})`).join(' && ')}`,
-    ...skipped.map((name) => `--skip=${name.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')}`),
+    ...skipped.map((pattern) => `--skip=${pattern}`),
     ...(focus ? [`--focus=${focus}`] : []),
   ];
 }
