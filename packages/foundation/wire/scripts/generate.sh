@@ -37,4 +37,5 @@ generate reflection proto/grpc/reflection.proto
 generate openapi proto/openapi/*.proto
 generate cri proto/cri/*.proto proto/containerd/*.proto
 generate csi proto/csi/*.proto
+generate dra proto/dra/*.proto
 generate device-plugin proto/deviceplugin/*.proto
