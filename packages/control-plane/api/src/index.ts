@@ -189,7 +189,13 @@ export { applyPatchType, patchObject } from './patch/patch-object.ts';
 export type { PatchType, PatchRequest } from './patch/patch-object.ts';
 export { applyStrategicMergePatch } from './patch/strategic-merge-patch.ts';
 export { clashingHostPort, hostPortsOf } from './scheduling/host-ports.ts';
-export { type FitCheck, type FitRejection, fitRejection, findResourceShortage } from './pod/node-fit.ts';
+export {
+  type FitCheck,
+  type FitRejection,
+  fitRejection,
+  findResourceShortage,
+  isBackedByClaim,
+} from './pod/node-fit.ts';
 export { matchingRestartAction, mayRestartAll, restartsAfter } from './pod/lifecycle.ts';
 export { isFinished } from './pod/phase.ts';
 export { isMirrorPod, mirrorPodAnnotation } from './pod/annotations.ts';

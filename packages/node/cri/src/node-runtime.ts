@@ -79,7 +79,7 @@ export interface NodeRuntime {
    */
   readonly ignores: readonly string[];
   /**
-   * Pod fields that the runtime does not support and that are unsafe to ignore, e.g. `PodSpec.resourceClaims`. The
+   * Pod fields that the runtime does not support and that are unsafe to ignore, e.g. `Container.volumeDevices`. The
    * kubelet starts no container of a pod that sets such a field.
    */
   readonly rejects: readonly string[];

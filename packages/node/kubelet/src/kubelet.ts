@@ -35,6 +35,7 @@ import { createSharedImages, readSharedImages } from './container/shared-images.
 import { csiRecordsIn } from './csi/layout.ts';
 import { createNodeCsi } from './csi/node-csi.ts';
 import { createDeviceManager, type DeviceManager, type DeviceManagerOptions } from './devices/device-manager.ts';
+import { type NodeClaims, type NodeClaimsOptions, openNodeClaims } from './dra/node-claims.ts';
 import { createEvictions } from './eviction/evictions.ts';
 import type { EvictionSettings } from './eviction/thresholds.ts';
 import type { Reserved } from './node/allocatable.ts';
@@ -44,6 +45,7 @@ import { type NodeLeaseOptions, extendLeaseForRestart, keepNodeLease } from './n
 import { createNodeStatusUpdater, type NodeStatusUpdater } from './node/node-status.ts';
 import { createNodeShutdown, type NodeShutdown, type ShutdownPeriod } from './shutdown/node-shutdown.ts';
 import type { PodStopper } from './shutdown/stop-pods.ts';
+import { type NodePluginsOptions, createNodePlugins, registryName } from './plugins/node-plugins.ts';
 import { createPodManager, type PodManager } from './pod-manager.ts';
 import { podEventRecorder } from './pod/pod-events.ts';
 import { podIdentityOf, podsDirectoryIn } from './pod/pod-identity.ts';
@@ -104,7 +106,7 @@ export interface KubeletOptions {
   readonly sharedVolumeDirectory?: string | undefined;
   /** How long the files of a deleted or replaced volume stay in the trash. Default: three days. */
   readonly volumeTrashSeconds?: number;
-  /** The directory for the sockets and mounts of CSI drivers. Default: `dataDirectory`. */
+  /** The directory for the sockets and mounts of CSI and DRA drivers. Default: `dataDirectory`. */
   readonly csiDirectory?: string | undefined;
   /**
    * The directory for `kubelet.sock` and the sockets of device plugins. Default: `device-plugins` in `dataDirectory`.
@@ -229,25 +231,22 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
   const group = createTaskGroup();
   setMaxListeners(0, group.signal);
 
-  const csi = createNodeCsi({
-    directory: resolve(options.csiDirectory ?? dataDirectory),
-    recordsDirectory: csiRecordsIn(dataDirectory),
-    nodeName,
-    client,
-    runtime: nodeRuntime,
+  const { csi, claims, devices } = await manageDrivers(options, {
     recordEvent: podEventRecorder(events),
+    nodeRegistered: () => registered,
+    wakePod: (uid) => pods.wake(uid),
     currentNode,
+    changed,
     group,
     clock,
-    logger,
   });
-  const devices = manageDevices(options, { group, changed, clock });
   const freezer = createPodFreezer(runtime, nodeRuntime.streaming);
   const shared = { runtime, record, group, clock };
   const localVolumes = createLocalVolumes({ ...options, ...shared, freezer, pods: () => pods.list() });
   const pods: PodManager = managePods(options, {
     node,
     csi,
+    claims,
     devices,
     logs: await openLogs(options),
     localMounts: localVolumes.mounts,
@@ -285,7 +284,7 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
     logger,
   });
 
-  const registered = nodeStatus.registered(group.signal);
+  const registered: Promise<void> = nodeStatus.registered(group.signal);
   // If the kubelet closes early, a caller that does not await the registration must not get an unhandled rejection.
   markHandled(registered);
   await routes?.start(group);
@@ -327,13 +326,16 @@ function withMetrics(options: KubeletOptions): MeteredOptions {
 
 function directoriesOf(options: KubeletOptions) {
   const { dataDirectory, logDirectory, devicePluginDirectory, volumeDirectory, sharedVolumeDirectory } = options;
+  const driversDirectory = resolve(options.csiDirectory ?? dataDirectory);
   const nodeDirectories: NodeDirectories = {
     log: resolve(logDirectory ?? join(dataDirectory, 'var-log')),
     devicePlugins: resolve(devicePluginDirectory ?? join(dataDirectory, 'device-plugins')),
     hostPaths: options.runtime.isMachine === true ? undefined : resolve(dataDirectory, 'host-paths'),
+    draDrivers: options.runtime.isMachine === true ? undefined : driversDirectory,
   };
   return {
     nodeDirectories,
+    driversDirectory,
     podsDirectory: podsDirectoryIn(dataDirectory),
     logsDirectory: join(nodeDirectories.log, 'pods'),
     replicasDirectory: join(dataDirectory, 'replicas'),
@@ -354,17 +356,31 @@ async function openLogs(options: KubeletOptions): Promise<PodLogs> {
   return logs;
 }
 
-function manageDevices(
-  options: KubeletOptions,
-  context: Pick<DeviceManagerOptions, 'group' | 'changed' | 'clock'>,
-): DeviceManager {
-  return createDeviceManager({
+interface DriverDependencies
+  extends
+    Pick<NodeClaimsOptions, 'recordEvent' | 'wakePod' | 'group' | 'clock'>,
+    Pick<NodePluginsOptions, 'nodeRegistered'>,
+    Pick<DeviceManagerOptions, 'changed'> {
+  currentNode(): Node | undefined;
+}
+
+/** Creates the parts that call CSI drivers, DRA drivers and device plugins. */
+async function manageDrivers(options: KubeletOptions, dependencies: DriverDependencies) {
+  const { nodeName, client, dataDirectory, runtime, logger } = options;
+  const { nodeDirectories, driversDirectory: directory } = directoriesOf(options);
+  const context = { ...dependencies, nodeName, client, nodeDirectories, logger };
+  const nodePlugins = createNodePlugins({ ...context, directory: join(directory, registryName) });
+  const shared = { ...context, nodePlugins, directory };
+  const csi = createNodeCsi({ ...shared, runtime, recordsDirectory: csiRecordsIn(dataDirectory) });
+  const claims = await openNodeClaims({ ...shared, checkpointFile: join(dataDirectory, 'resource-claims.json') });
+  const devices = createDeviceManager({
     ...context,
-    directory: directoriesOf(options).nodeDirectories.devicePlugins,
-    checkpointFile: join(options.dataDirectory, 'devices.json'),
-    injectsCdiDevices: options.runtime.injectsCdiDevices === true,
-    logger: options.logger,
+    directory: nodeDirectories.devicePlugins,
+    checkpointFile: join(dataDirectory, 'devices.json'),
+    injectsCdiDevices: runtime.injectsCdiDevices === true,
+    claimedDevices: claims.cdiDevicesOf,
   });
+  return { csi, claims, devices };
 }
 
 interface PodDependencies extends Omit<
@@ -372,6 +388,7 @@ interface PodDependencies extends Omit<
   'client' | 'pods' | 'allowedUnsafeSysctls'
 > {
   readonly csi: NodeCsi;
+  readonly claims: NodeClaims;
   readonly devices: DeviceManager;
   readonly logs: PodLogs;
   readonly localMounts: LocalMounts;
@@ -383,7 +400,7 @@ interface PodDependencies extends Omit<
 /** Creates the pod manager, together with the admission check that pods must pass before it runs them. */
 function managePods(
   options: MeteredOptions,
-  { csi, devices, logs, localMounts, freezer, events, clock, ...admitting }: PodDependencies,
+  { csi, claims, devices, logs, localMounts, freezer, events, clock, ...admitting }: PodDependencies,
 ): PodManager {
   const { runtime: nodeRuntime, client, dns, staticPodPath, imageFallback = false, logger } = options;
   const { allowedUnsafeSysctls = [] } = options;
@@ -391,6 +408,7 @@ function managePods(
     ...directoriesOf(options),
     formerLayers: options.formerLayers,
     logs,
+    claims,
     devices,
     nodeRuntime,
     client,

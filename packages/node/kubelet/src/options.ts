@@ -129,7 +129,7 @@ export const kubeletOptions = {
   'csi-dir': {
     kind: 'string',
     placeholder: 'DIRECTORY',
-    help: "Directory of the CSI drivers' sockets and mounts, which their manifests call the kubelet directory. Default: --root-dir",
+    help: 'Directory of the sockets and mounts of CSI and DRA drivers, which their manifests call the kubelet directory. Default: --root-dir',
   },
   'device-plugin-dir': {
     kind: 'string',

@@ -26,6 +26,7 @@ import { type Replicas, openReplicas, type FormerLayers } from './docker/replica
 import { createResizer } from './container/resizer.ts';
 import type { SharedImages } from './container/shared-images.ts';
 import type { DeviceManager } from './devices/device-manager.ts';
+import type { NodeClaims } from './dra/node-claims.ts';
 import type { NodeDescription } from './node/node-description.ts';
 import { stopAllPods } from './shutdown/stop-pods.ts';
 import type { RecordPodEvent } from './pod/pod-events.ts';
@@ -85,6 +86,7 @@ export interface PodManagerOptions {
   readonly admission: PodAdmission;
   readonly csi: NodeCsi;
   readonly devices: DeviceManager;
+  readonly claims: NodeClaims;
   readonly recordEvent: RecordPodEvent;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -95,6 +97,7 @@ export interface PodManagerOptions {
 export interface PodManager {
   readonly list: PodDispatcher['list'];
   readonly kill: PodDispatcher['kill'];
+  readonly wake: PodDispatcher['wake'];
   readonly probeCounts: PodDispatcher['probeCounts'];
   readonly replicas: Pick<Replicas, 'findLog' | 'imageIds'>;
   start(group: TaskGroup): void;
@@ -113,7 +116,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
   const { nodeRuntime, client, node, podsDirectory, logs, admission, recordEvent, clock, logger } = options;
   const { containers: runtime, streaming, dial, images, fileOwners, plainProcesses } = nodeRuntime;
   const { nodeName } = node;
-  const { csi, devices } = options;
+  const { csi, devices, claims } = options;
 
   const isPassable = plainProcesses !== undefined && fileOwners !== undefined;
   const directories = openPodDirectories({ onDisk: podsDirectory, isPassable });
@@ -131,7 +134,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
     listServices: () => services.listIfSynced(),
     isTenantPod,
   });
-  const cleanup = createPodCleanup({ runtime, directories, csi, devices, replicas, logs });
+  const cleanup = createPodCleanup({ runtime, directories, csi, devices, claims, replicas, logs });
   const targets = createTargetChecks({ ...options, services, pods: listPods });
   const runHook = hookRunner({ runtime, dial, targets, recordEvent, clock });
   const createStops = (signal: AbortSignal): ContainerStops =>
@@ -176,6 +179,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
   return {
     list: dispatcher.list,
     kill: dispatcher.kill,
+    wake: dispatcher.wake,
     probeCounts: dispatcher.probeCounts,
     replicas,
     start(group) {
@@ -223,7 +227,7 @@ interface SharedParts {
 
 /** Returns the function that assembles the parts of one pod's worker. */
 function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
-  const { nodeRuntime, client, node, podsDirectory, admission, csi, recordEvent, clock, logger } = options;
+  const { nodeRuntime, client, node, podsDirectory, admission, csi, claims, recordEvent, clock, logger } = options;
   const { containers: runtime, dial, images, stats, fileOwners, ignores, rejects, podLimits } = nodeRuntime;
   const { ownUser, userNamespaceProblem } = nodeRuntime;
   const { directories, services, configWatches, configs, targets, runHook, createStops } = shared;
@@ -298,7 +302,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
       ignoredAnnotations,
       recordEvent,
     });
-    const steps = { fieldChecks, volumes, startSandbox, startContainer, resizer, stops };
+    const steps = { fieldChecks, claims, volumes, startSandbox, startContainer, resizer, stops };
     const sync = createContainerSync(steps, {
       runtime,
       prober,
@@ -311,7 +315,17 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
       counters: options.metrics.userNamespaced,
     });
     const pause = createPause(pod, nodeRuntime.streaming);
-    const statusOf = statusGenerator({ node, podsDirectory, prober, sync, resizer, hookFailures, pause, clock });
+    const statusOf = statusGenerator({
+      node,
+      podsDirectory,
+      prober,
+      sync,
+      resizer,
+      hookFailures,
+      pause,
+      claims,
+      clock,
+    });
     return { prober, stops, volumes, sync, pause, statusOf };
   };
 }

@@ -5,10 +5,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 
 const rejectedEverywhere: readonly string[] = [
-  'PodSpec.resourceClaims',
   'PodSecurityContext.supplementalGroupsPolicy',
   'Container.volumeDevices',
-  'ResourceRequirements.claims',
 ];
 
 const rejectedWithoutContainerd: readonly string[] = [

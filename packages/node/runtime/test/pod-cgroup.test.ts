@@ -205,7 +205,7 @@ t.test(
       );
       t.equal(new Set(fields).size, fields.length);
       t.ok(
-        findRejectedFields[name].includes('PodSpec.resourceClaims') &&
+        findRejectedFields[name].includes('Container.volumeDevices') &&
           findIgnoredFields[name].includes('SecurityContext.seLinuxOptions'),
       );
       t.equal(findIgnoredFields[name].includes('SecurityContext.privileged'), name === 'process');

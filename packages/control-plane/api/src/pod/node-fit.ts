@@ -65,8 +65,15 @@ export function findResourceShortage(resource: string, { pod, others, allocatabl
  */
 const knownRequests = new WeakMap<PodSpec, ReadonlyMap<string, bigint>>();
 
-function requestOf({ spec }: Pod, resource: string): bigint {
+/** Returns true if a ResourceClaim provides one of the pod's extended resources, instead of the node's capacity. */
+export function isBackedByClaim({ status }: Pod, resource: string): boolean {
+  return status?.extendedResourceClaimStatus?.requestMappings.some((one) => one.resourceName === resource) === true;
+}
+
+function requestOf(pod: Pod, resource: string): bigint {
   if (resource === 'pods') return 1n;
+  if (isBackedByClaim(pod, resource)) return 0n;
+  const { spec } = pod;
   const requests = knownRequests.get(spec) ?? requestsIn(spec);
   knownRequests.set(spec, requests);
   return requests.get(resource) ?? 0n;

@@ -3,17 +3,9 @@
  * restart at any time.
  */
 import { OperatingError, errorMessageOf, redact } from '@flotilla/base';
-import {
-  type CallOptions,
-  RpcError,
-  type ServiceClient,
-  type ServiceTable,
-  StatusCode,
-  connectService,
-  isRpcError,
-  openChannel,
-} from '@flotilla/wire';
+import { type CallOptions, RpcError, type ServiceClient, StatusCode, isRpcError } from '@flotilla/wire';
 import { csi, csiNodeService } from '@flotilla/wire/csi';
+import { withService } from '../plugins/plugin-channel.ts';
 
 export type Capability = keyof typeof csi.v1.NodeServiceCapability.RPC.Type;
 
@@ -33,24 +25,6 @@ export interface DriverClient {
 
 /** Kubernetes' timeout for each call to a driver. */
 const callTimeoutMs = 120_000;
-/**
- * The interval of keepalive pings. It is long because Go's gRPC servers disconnect a client that pings more often than
- * every 5 minutes.
- */
-const keepaliveMs = 600_000;
-
-export async function withService<T extends ServiceTable, R>(
-  socket: string,
-  table: T,
-  use: (client: ServiceClient<T>) => Promise<R>,
-): Promise<R> {
-  const channel = openChannel({ target: `unix:${socket}`, keepaliveMs });
-  try {
-    return await use(connectService(channel, table));
-  } finally {
-    channel.close();
-  }
-}
 
 /**
  * Creates a client for the CSI driver that listens on `socket`.

@@ -4,9 +4,9 @@
  */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
+import { registryName } from '../plugins/node-plugins.ts';
 import { csiMountsName } from '../volume/csi-volumes.ts';
 
-export const registryName = 'plugins_registry';
 /** The directories that a driver's pod expects to exist. */
 export const sharedNames = [registryName, 'plugins', 'pods'];
 

@@ -4,32 +4,38 @@
  * when that directory is created.
  */
 import { existsSync, mkdirSync } from 'node:fs';
-import { basename, join, resolve } from 'node:path';
+import { basename, join } from 'node:path';
 import { OperatingError, markHandled } from '@flotilla/base';
 import { isRootOfMachine, userName } from '@flotilla/linux';
-import type { CsiVolumes, NodeCsi } from '../volume/csi-volumes.ts';
-import { registryName, sharedNames } from './layout.ts';
-import type { CsiOptions } from './volume-manager.ts';
+import { registryName } from '../plugins/node-plugins.ts';
+import type { NodeCsi } from '../volume/csi-volumes.ts';
+import { isDraDriver, listHostPaths } from '../volume/node-directories.ts';
+import { sharedNames } from './layout.ts';
+import type { CsiManager, CsiOptions } from './volume-manager.ts';
 
 export function createNodeCsi(options: CsiOptions, isRoot = isRootOfMachine): NodeCsi {
   const { directory, recordsDirectory, recordEvent } = options;
   const registry = join(directory, registryName);
-  let loading: Promise<CsiVolumes> | undefined;
-  let loaded: CsiVolumes | undefined;
-  const load = (): Promise<CsiVolumes> =>
+  let loading: Promise<CsiManager> | undefined;
+  let loaded: CsiManager | undefined;
+  const load = (): Promise<CsiManager> =>
     (loading ??= import('./volume-manager.ts').then(
       ({ startVolumeManager }) => (loaded = startVolumeManager(options)),
     ));
-  const ifInUse = (): Promise<CsiVolumes> | undefined =>
+  const ifInUse = (): Promise<CsiManager> | undefined =>
     loading ?? ([registry, recordsDirectory].some((path) => existsSync(path)) && isRoot() ? load() : undefined);
   const needsRoot = (): string =>
     `CSI drivers need a kubelet that runs as root, and this one runs as ${userName()}: start Flotilla as root, or use a claim of the StorageClass "standard"`;
+  options.nodePlugins.accept('CSIPlugin', async (plugin) => {
+    if (!isRoot()) throw new OperatingError('PLUGIN_REJECTED', needsRoot());
+    await (await load()).register(plugin);
+  });
 
   return {
     expectDriver(pod) {
-      const paths = (pod.spec.volumes ?? []).flatMap(({ hostPath }) => (hostPath ? [resolve(hostPath.path)] : []));
+      const paths = listHostPaths(pod);
       const wanted = paths.includes(directory) ? registry : paths.find((path) => basename(path) === registryName);
-      if (wanted === undefined) return;
+      if (wanted === undefined || isDraDriver(pod)) return;
       const warn = (message: string): void => recordEvent(pod, { type: 'Warning', reason: 'CSIUnavailable', message });
       if (!isRoot()) return warn(needsRoot());
       if (wanted !== registry) {

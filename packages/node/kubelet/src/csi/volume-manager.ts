@@ -2,7 +2,7 @@
  * Manages the CSI volumes of a node. It has no reconcile loop: pod workers call it to mount and unmount volumes. At
  * most one operation runs on a volume at a time, as CSI requires.
  */
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { type Node, type Pod, type VolumeStats, csiDrivers } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import {
@@ -24,8 +24,9 @@ import { type PodTokens, createPodTokens } from '../volume/service-account-token
 import { createAttachments } from './attachments.ts';
 import { type VolumeCall, readVolumeStats, publishVolume } from './driver-calls.ts';
 import { claimCapacityOf, expandIfPending } from './expansion.ts';
+import type { NodePlugins, RegisterPlugin } from '../plugins/node-plugins.ts';
 import { createKeyedLock } from '../pod/keyed-lock.ts';
-import { registryName, stagingPathOf, targetPathOf, uniqueVolumeName } from './layout.ts';
+import { stagingPathOf, targetPathOf, uniqueVolumeName } from './layout.ts';
 import { type Mounter, type MounterOptions, createMounter } from './mounter.ts';
 import { type PluginRegistry, createPluginRegistry } from './plugin-registry.ts';
 import { type VolumeRecord, type VolumeRecords, openVolumeRecords } from './volume-records.ts';
@@ -35,6 +36,7 @@ export interface CsiOptions {
   /** The absolute path that CSI drivers are configured with as the kubelet directory. */
   readonly directory: string;
   readonly recordsDirectory: string;
+  readonly nodePlugins: NodePlugins;
   readonly nodeName: string;
   readonly client: ApiClient;
   readonly runtime: MounterOptions['runtime'];
@@ -55,12 +57,16 @@ interface Mounted {
   stats: VolumeStats | undefined;
 }
 
-export function startVolumeManager(options: CsiOptions): CsiVolumes {
-  const { directory, runtime, group } = options;
+export interface CsiManager extends CsiVolumes {
+  readonly register: RegisterPlugin;
+}
+
+export function startVolumeManager(options: CsiOptions): CsiManager {
+  const { runtime, group } = options;
   const records = openVolumeRecords(options.recordsDirectory);
-  const plugins = createPluginRegistry({ ...options, directory: join(directory, registryName) });
+  const plugins = createPluginRegistry(options);
   const attachments = createAttachments({ ...options, records, signal: group.signal });
-  group.run('plugin registry', plugins.run);
+  group.run('CSI drivers', plugins.run);
   group.run('volumes in use', attachments.run);
   return new VolumeManager({
     ...options,
@@ -76,7 +82,8 @@ interface ManagerOptions extends CsiOptions {
   readonly mounter: Mounter;
 }
 
-class VolumeManager implements CsiVolumes {
+class VolumeManager implements CsiManager {
+  readonly register: RegisterPlugin;
   readonly #options: ManagerOptions;
   readonly #exclusively = createKeyedLock();
   /** The volumes that this process has mounted, keyed by target path. */
@@ -89,6 +96,7 @@ class VolumeManager implements CsiVolumes {
 
   constructor(options: ManagerOptions) {
     this.#options = options;
+    this.register = options.plugins.register;
   }
 
   async setUp(pod: Pod, volume: CsiVolume, signal: AbortSignal): Promise<string> {

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { OperatingError, errorMessageOf, isRecord } from '@flotilla/base';
 import type { Device, Mount } from '@flotilla/cri';
 import { readConfig } from '@flotilla/base/config-file';
+import { type NodeDirectories, locateDriverPath } from '../volume/node-directories.ts';
 import { type ContainerEdits, mergeEdits, noEdits } from './container-edits.ts';
 
 /**
@@ -30,11 +31,22 @@ interface Specs {
   readonly problems: readonly string[];
 }
 
+/** Like {@link resolveCdiDevices}, on a node that may redirect the directories of DRA drivers. */
+export function resolveOnNode(edits: ContainerEdits, node: NodeDirectories): ContainerEdits {
+  const locate = (path: string): string => locateDriverPath(path, node);
+  const resolved = resolveCdiDevices(edits, [...new Set([...specDirectories.map(locate), ...specDirectories])]);
+  const isRedirected = ({ host_path: path }: Mount): boolean => existsSync(locate(path));
+  return {
+    ...resolved,
+    mounts: resolved.mounts.map((one) => (isRedirected(one) ? { ...one, host_path: locate(one.host_path) } : one)),
+  };
+}
+
 /**
  * Replaces the CDI device names in `edits` with the variables, device nodes and mounts that their specs define.
  * @throws OperatingError `CDI_FAILED` if a device is unknown or needs an unsupported feature
  */
-export function resolveCdiDevices(edits: ContainerEdits, directories = specDirectories): ContainerEdits {
+export function resolveCdiDevices(edits: ContainerEdits, directories: readonly string[]): ContainerEdits {
   const annotated = Object.entries(edits.annotations).flatMap(([key, names]) =>
     key.startsWith(annotationPrefix) ? names.split(',') : [],
   );

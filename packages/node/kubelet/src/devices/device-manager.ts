@@ -5,14 +5,22 @@
  * Each allocation is written to the checkpoint before any container uses it, so a restarted kubelet never allocates a
  * device twice. A container waits while its devices are unavailable.
  */
-import { type Container, type Pod, type ResourceList, canonicalQuantity, quantityUnits } from '@flotilla/api';
+import {
+  type Container,
+  type Pod,
+  type ResourceList,
+  canonicalQuantity,
+  isBackedByClaim,
+  quantityUnits,
+} from '@flotilla/api';
 import { OperatingError, errorMessageOf, unlessAborted } from '@flotilla/base';
 import { readBootId } from '@flotilla/linux';
 import { createKeyedLock } from '../pod/keyed-lock.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import { allContainers } from '../pod/pod-spec.ts';
+import type { NodeDirectories } from '../volume/node-directories.ts';
 import { type Allocation, type Checkpoint, findCandidates, readCheckpoint, writeCheckpoint } from './allocations.ts';
-import { resolveCdiDevices } from './cdi.ts';
+import { resolveOnNode } from './cdi.ts';
 import { type ContainerEdits, mergeEdits, noEdits } from './container-edits.ts';
 import type { DevicePlugin } from './plugin-protocol.ts';
 import { type PluginRegistry, type PluginRegistryOptions, createPluginRegistry } from './plugin-registry.ts';
@@ -24,7 +32,8 @@ export interface DeviceManager extends Pick<PluginRegistry, 'listen' | 'close'> 
    */
   counts(): { readonly capacity: ResourceList; readonly allocatable: ResourceList };
   /**
-   * Allocates and prepares the devices for one start of a container, and returns the changes to its config.
+   * Allocates and prepares the devices for one start of a container, and returns the changes to its config. These
+   * include the CDI devices of the container's ResourceClaims.
    * @throws OperatingError `CONTAINER_CONFIG` if the devices are unavailable or the plugin fails
    */
   prepare(pod: Pod, container: Container, signal: AbortSignal): Promise<ContainerEdits>;
@@ -38,6 +47,9 @@ export interface DeviceManagerOptions extends Omit<PluginRegistryOptions, 'chang
   readonly checkpointFile: string;
   /** True if the runtime resolves CDI devices itself. */
   readonly injectsCdiDevices: boolean;
+  readonly nodeDirectories: NodeDirectories;
+  /** Returns the CDI devices that a container gets from its pod's ResourceClaims. */
+  claimedDevices(pod: Pod, container: Container): readonly string[];
   /** Called when the number of devices or of healthy devices may have changed. */
   changed(): void;
 }
@@ -92,15 +104,16 @@ export function createDeviceManager(options: DeviceManagerOptions): DeviceManage
       return next;
     });
 
-  const prepare: DeviceManager['prepare'] = async (pod, { name }, signal) => {
+  const prepare: DeviceManager['prepare'] = async (pod, container, signal) => {
     const all: Allocation[] = [];
     for (const request of listRequests(pod, state.resources)) all.push(await ensureAllocation({ ...request, signal }));
-    const own = all.filter(({ container }) => container === name);
-    if (own.length === 0) return noEdits;
+    const own = all.filter((one) => one.container === container.name);
+    const cdiDevices = options.claimedDevices(pod, container);
+    if (own.length + cdiDevices.length === 0) return noEdits;
     for (const { resource, ids, needsPreStart } of own)
       if (needsPreStart) await requirePlugin(plugins, resource).preStart(ids, signal);
-    const edits = mergeEdits(own.map((one) => one.edits));
-    return options.injectsCdiDevices ? edits : resolveCdiDevices(edits);
+    const edits = mergeEdits([...own.map((one) => one.edits), { ...noEdits, cdiDevices }]);
+    return options.injectsCdiDevices ? edits : resolveOnNode(edits, options.nodeDirectories);
   };
 
   const countBy = (count: (resource: string) => number): ResourceList =>
@@ -114,7 +127,6 @@ export function createDeviceManager(options: DeviceManagerOptions): DeviceManage
       allocatable: countBy((resource) => healthyDevices(plugins, resource).length),
     }),
     async prepare(pod, container, signal) {
-      if (state.resources.length === 0) return noEdits;
       return unlessAborted(prepare(pod, container, signal), signal).catch((cause: unknown) => {
         signal.throwIfAborted();
         throw new OperatingError('CONTAINER_CONFIG', `failed to prepare devices: ${errorMessageOf(cause)}`, { cause });
@@ -134,6 +146,7 @@ export function createDeviceManager(options: DeviceManagerOptions): DeviceManage
 function listRequests(pod: Pod, resources: readonly string[]): readonly Omit<DeviceRequest, 'signal'>[] {
   return allContainers(pod).flatMap(({ name: container, resources: own }) =>
     resources
+      .filter((resource) => !isBackedByClaim(pod, resource))
       .map((resource) => ({ pod, container, resource, count: quantityUnits(own?.limits?.[resource] ?? '0') }))
       .filter(({ count }) => count > 0),
   );

@@ -8,6 +8,7 @@ import {
   type ContainerStatus,
   type Pod,
   type ResourceRequirements,
+  type ResourceStatus,
 } from '@flotilla/api';
 import { withoutPodLimits } from '../pod/pod-limits.ts';
 import { findContainerStatus, isSidecar } from '../pod/pod-spec.ts';
@@ -41,6 +42,8 @@ export interface StatusSources {
   isStarted(containerId: string): boolean;
   /** Returns a container's current resources. */
   resourcesOf(view: ContainerView): ResourceRequirements;
+  /** Returns the health of the devices that a container has from ResourceClaims. Default: it has none. */
+  readonly deviceHealthOf?: (container: Container) => readonly ResourceStatus[];
 }
 
 export function containerStatuses(
@@ -48,7 +51,11 @@ export function containerStatuses(
   sources: StatusSources,
   kind: ContainerKind,
 ): ContainerStatus[] {
-  return containers.map((container) => containerStatus(container, sources, kind));
+  return containers.map((container) => {
+    const status = containerStatus(container, sources, kind);
+    const health = (kind === 'main' && sources.deviceHealthOf?.(container)) || [];
+    return health.length === 0 ? status : { ...status, allocatedResourcesStatus: health };
+  });
 }
 
 function containerStatus(container: Container, sources: StatusSources, kind: ContainerKind): ContainerStatus {

@@ -13,7 +13,7 @@ import type { EventDraft } from '@flotilla/api-client';
 import { OperatingError, errorCodeOf } from '@flotilla/base';
 import { userName } from '@flotilla/linux';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
-import { type NodeDirectories, locateHostPath } from './node-directories.ts';
+import { type NodeDirectories, isDraDriver, locateDriverPath, locateHostPath } from './node-directories.ts';
 
 type Test = 'isDirectory' | 'isFile' | 'isSocket' | 'isCharacterDevice' | 'isBlockDevice';
 
@@ -59,8 +59,9 @@ interface HostPathsOptions {
 export function createHostPaths({ nodeDirectories, recordEvent }: HostPathsOptions): PrepareHostPath {
   const reported = new Set<string>();
   return (pod, source) => {
+    const located = locateHostPath(source.path, nodeDirectories);
     const { path, event } = prepareHostPath(
-      { ...source, path: locateHostPath(source.path, nodeDirectories) },
+      { ...source, path: isDraDriver(pod) ? locateDriverPath(located, nodeDirectories) : located },
       nodeDirectories.hostPaths,
     );
     if (event && !reported.has(event.message)) {

@@ -3,7 +3,8 @@
  * that is a whole machine has them at those paths. Nodes that share a machine each keep their own copy in their state
  * directory, and a hostPath volume with the standard path is redirected to that copy.
  */
-import { join, relative, resolve } from 'node:path';
+import { basename, join, relative, resolve } from 'node:path';
+import type { Pod } from '@flotilla/api';
 import { isBelow } from '@flotilla/linux';
 
 /** The locations of a node's well-known directories, as absolute paths on the machine. */
@@ -17,6 +18,11 @@ export interface NodeDirectories {
    * Default: such hostPaths fail.
    */
   readonly hostPaths?: string | undefined;
+  /**
+   * The directory whose `plugins_registry`, `plugins` and `cdi` substitute for the usual directories of DRA drivers.
+   * Default: drivers get the machine's.
+   */
+  readonly draDrivers?: string | undefined;
 }
 
 export const usualDirectories: NodeDirectories = { log: '/var/log', devicePlugins: '/var/lib/kubelet/device-plugins' };
@@ -38,6 +44,35 @@ export function locateHostPath(path: string, { log, devicePlugins }: NodeDirecto
     // redirected because a non-root user could not create it on the machine.
     ...(log !== usualDirectories.log && { '/var/lib/docker/containers': join(log, 'docker') }),
   });
+  return redirect(path, ownPaths);
+}
+
+/** Returns the machine path that a path of a DRA driver refers to: a hostPath of its pod, its socket, or a CDI mount. */
+export function locateDriverPath(path: string, { draDrivers }: NodeDirectories): string {
+  if (draDrivers === undefined) return path;
+  return redirect(path, [
+    ['/var/lib/kubelet/plugins_registry', join(draDrivers, 'plugins_registry')],
+    ['/var/lib/kubelet/plugins', join(draDrivers, 'plugins')],
+    ['/var/run/cdi', join(draDrivers, 'cdi')],
+    ['/run/cdi', join(draDrivers, 'cdi')],
+  ]);
+}
+
+export function listHostPaths({ spec }: Pod): readonly string[] {
+  return (spec.volumes ?? []).flatMap(({ hostPath }) => (hostPath ? [resolve(hostPath.path)] : []));
+}
+
+/**
+ * Returns true if a pod mounts a plugin registry and a directory for CDI specs. The pod of a CSI driver mounts only the
+ * former, and its paths must not be redirected, because it would then register without seeing the pods' directories.
+ */
+export function isDraDriver(pod: Pod): boolean {
+  const names = listHostPaths(pod).map((path) => basename(path));
+  return names.includes('plugins_registry') && names.includes('cdi');
+}
+
+function redirect(path: string, ownPaths: readonly (readonly [usual: string, own: string])[]): string {
+  const plain = resolve(path);
   const [usual, own] = ownPaths.find(([one]) => isBelow(plain, one)) ?? [];
   return usual === undefined || own === undefined ? path : join(own, relative(usual, plain));
 }

@@ -9,6 +9,7 @@ import type { FieldChecks } from '../admission/unsupported-fields.ts';
 import type { StartContainer, StartSandbox } from '../container/container-starter.ts';
 import type { ContainerStops } from '../container/container-stops.ts';
 import type { Resizer } from '../container/resizer.ts';
+import type { NodeClaims } from '../dra/node-claims.ts';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import { findContainer, graceSecondsOf } from '../pod/pod-spec.ts';
@@ -37,6 +38,7 @@ export interface SyncSteps {
   readonly stops: ContainerStops;
   readonly resizer: Resizer;
   readonly fieldChecks: FieldChecks;
+  readonly claims: Pick<NodeClaims, 'prepare'>;
   readonly volumes: PodVolumes;
   readonly startSandbox: StartSandbox;
   readonly startContainer: StartContainer;
@@ -79,6 +81,7 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
   const backoff = createRestartBackoff();
   const waiting = new Map<string, Waiting>();
   const noteBackoff = backoffReporter(recordEvent, backoff, waiting);
+  const prepareClaims = claimPreparer(steps.claims, options, waiting);
   const prepareVolumes = volumePreparer(volumes, options, waiting);
   const findWithLostVolumes = lostVolumeFinder(volumes, recordEvent);
   /** IDs of the containers that were stopped for a restart. The restart policy ignores their exit codes. */
@@ -119,12 +122,13 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
   };
 
   /**
-   * Starts the containers of the plan, after setting up the volumes and the sandbox. Returns true if a step failed and
-   * must be retried later.
+   * Starts the containers of the plan, after setting up the claims, the volumes and the sandbox. Returns true if a
+   * step failed and must be retried later.
    */
   const start = async (pod: Pod, plan: PodPlan, view: PodView): Promise<boolean> => {
     if (plan.starts.length === 0) return false;
     options.counters?.countStart(pod);
+    if (!(await prepareClaims(pod, plan, view))) return true;
     const paths = await prepareVolumes(pod, plan);
     if (!paths) return true;
     if (plan.starts.some(({ attempt }) => attempt === 0)) fieldChecks.warnAboutIgnored(pod);
@@ -172,6 +176,29 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
     },
     waitingOf: (name) => waiting.get(name),
     isReplaced,
+  };
+}
+
+/**
+ * Returns a function that has a pod's ResourceClaims prepared. If that fails, the function marks the planned containers
+ * as waiting and returns false, and no container may start.
+ */
+function claimPreparer(
+  claims: SyncSteps['claims'],
+  { recordEvent, signal }: ContainerSyncOptions,
+  waiting: Map<string, Waiting>,
+) {
+  return async (pod: Pod, { starts }: PodPlan, view: PodView): Promise<boolean> => {
+    try {
+      await claims.prepare({ pod, hasSandbox: readySandbox(view) !== undefined }, signal);
+      return true;
+    } catch (error) {
+      if (signal.aborted) return false;
+      const message = `Failed to prepare dynamic resources: ${errorMessageOf(error)}`;
+      recordEvent(pod, { type: 'Warning', reason: 'FailedPrepareDynamicResources', message });
+      for (const { container } of starts) waiting.set(container.name, { reason: 'ContainerCreating', message });
+      return false;
+    }
   };
 }
 

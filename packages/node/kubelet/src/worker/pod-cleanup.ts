@@ -6,6 +6,7 @@ import type { Pod } from '@flotilla/api';
 import type { RuntimeService } from '@flotilla/cri';
 import type { DeviceManager } from '../devices/device-manager.ts';
 import type { Replicas } from '../docker/replicas.ts';
+import type { NodeClaims } from '../dra/node-claims.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import type { PodLogs } from '../pod/pod-logs.ts';
 import { containerAttempts, readPodView } from '../pod/pod-view.ts';
@@ -18,8 +19,11 @@ export interface PodCleanup {
    * and the newest sandbox.
    */
   removeDeadContainers(pod: Pod): Promise<void>;
-  /** Releases the devices of a pod whose containers have stopped, so that other pods can use them. */
-  releaseDevices(pod: Pod): void;
+  /**
+   * Releases the devices of a pod whose containers have stopped, so that other pods can use them. Rejects if a DRA
+   * driver fails to release a claim.
+   */
+  releaseDevices(pod: Pod): Promise<void>;
   /**
    * Removes the pod's sandboxes, containers, volumes and logs. The caller must have unmounted the pod's CSI volumes.
    */
@@ -36,6 +40,7 @@ export interface PodCleanupOptions {
   readonly directories: PodDirectories;
   readonly csi: Pick<CsiVolumes, 'tearDownOrphans'>;
   readonly devices: Pick<DeviceManager, 'release'>;
+  readonly claims: Pick<NodeClaims, 'release' | 'releaseOrphans'>;
   readonly replicas: Replicas;
   readonly logs: PodLogs;
 }
@@ -48,6 +53,7 @@ export function createPodCleanup({
   directories,
   csi,
   devices,
+  claims,
   replicas,
   logs,
 }: PodCleanupOptions): PodCleanup {
@@ -66,7 +72,11 @@ export function createPodCleanup({
         if (ready || !used.has(id)) await runtime.removePodSandbox({ pod_sandbox_id: id });
       }
     },
-    releaseDevices: (pod) => devices.release((uid) => uid === podIdentityOf(pod).uid),
+    async releaseDevices(pod) {
+      const { uid } = podIdentityOf(pod);
+      devices.release((one) => one === uid);
+      await claims.release(uid);
+    },
     async removePod(pod) {
       const { uid } = podIdentityOf(pod);
       const { sandboxes } = await readPodView(runtime, uid);
@@ -77,6 +87,7 @@ export function createPodCleanup({
     },
     async removeOrphanedFiles(isOrphan) {
       devices.release(isOrphan);
+      claims.releaseOrphans(isOrphan);
       const mounted = await csi.tearDownOrphans(isOrphan);
       // Logs of a pod without a pod directory are assumed to belong to another kubelet, and are never removed. So a
       // pod's logs must be removed before its directory, here and in `removePod`.

@@ -30,6 +30,8 @@ export interface PodDispatcher {
   setStaticPods(pods: readonly Pod[]): void;
   /** Terminates a pod with phase Failed. Resolves when none of its containers runs any more. */
   kill(pod: Pod, request: KillRequest): Promise<void>;
+  /** Makes a pod's worker sync the pod and report its status. */
+  wake(uid: string): void;
   /** Returns the counts of probe results of all pods, for metrics. */
   probeCounts(): readonly PodProbeCount[];
   /** Stops all workers. Their pods keep running. */
@@ -168,6 +170,7 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
     },
     waitForPods: (signal) => informer.waitForSync(signal),
     kill: async (pod, request) => workers.get(podIdentityOf(pod).uid)?.worker.kill(request),
+    wake: (uid) => workers.get(uid)?.worker.wake(),
     probeCounts: () =>
       [...workers.values()].flatMap(({ worker }) =>
         worker.probeCounts.map((one) => ({ ...one, pod: worker.identity })),

@@ -349,13 +349,26 @@ export class PodWorker {
     for (const { id } of sandboxes) await runtime.stopPodSandbox({ pod_sandbox_id: id });
     // Release the devices before reporting the final status, because the scheduler may assign them to another pod as
     // soon as it sees that status.
-    cleanup.releaseDevices(this.#pod);
+    await this.#releaseDevices();
     this.#report(await this.#view());
     // Remove the files of an evicted pod immediately, because they may be the cause of the disk pressure.
     if (failure?.reason === 'Evicted' && (await this.#unmountVolumes())) await cleanup.removePod(this.#pod);
     this.#state = { name: 'terminated' };
     this.#options.metrics.volumes.forget(this.identity.uid);
     this.#resolveTerminated();
+  }
+
+  async #releaseDevices(): Promise<void> {
+    const { signal } = this.#stopped;
+    try {
+      await unlessAborted(this.#options.cleanup.releaseDevices(this.#pod), signal);
+    } catch (error) {
+      // An eviction or a shutdown waits only for the containers, and not for a DRA driver that may never return.
+      this.#resolveTerminated();
+      const message = `Failed to unprepare dynamic resources: ${errorMessageOf(error)}`;
+      if (!signal.aborted) this.#warn('FailedUnprepareDynamicResources', message);
+      throw error;
+    }
   }
 
   /**

@@ -7,6 +7,7 @@ import type { Clock } from '@flotilla/base';
 import type { Resizer } from '../container/resizer.ts';
 import type { HookFailures } from '../docker/hook-failures.ts';
 import type { Pause } from '../docker/pause.ts';
+import type { NodeClaims } from '../dra/node-claims.ts';
 import type { NodeDescription } from '../node/node-description.ts';
 import { withTerminationMessage } from '../pod/termination-message.ts';
 import type { Prober } from '../probe/prober.ts';
@@ -21,11 +22,12 @@ export interface StatusGeneratorOptions {
   readonly resizer: Resizer;
   readonly hookFailures: HookFailures;
   readonly pause: Pause;
+  readonly claims: Pick<NodeClaims, 'healthOf'>;
   readonly clock: Clock;
 }
 
 export function statusGenerator(options: StatusGeneratorOptions): (progress: PodProgress) => PodStatus {
-  const { node, podsDirectory, prober, sync, resizer, hookFailures, pause, clock } = options;
+  const { node, podsDirectory, prober, sync, resizer, hookFailures, pause, claims, clock } = options;
   return (progress) => {
     const { pod, view } = progress;
     const containers = view.containers.map((container) =>
@@ -44,6 +46,7 @@ export function statusGenerator(options: StatusGeneratorOptions): (progress: Pod
       isStarted: (id) => prober.healthOf(id).started,
       resourcesOf: resizer.resourcesOf,
       resize: progress.terminating ? undefined : resizer.conditionOf(pod, view),
+      deviceHealthOf: (container) => claims.healthOf(pod, container),
       size: resizer.size,
       pause: pause.conditionFor(view),
     });

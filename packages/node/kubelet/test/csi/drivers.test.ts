@@ -14,6 +14,7 @@ import { csiRecordsIn } from '../../dist/csi/layout.js';
 import { createNodeCsi } from '../../dist/csi/node-csi.js';
 import { createPluginRegistry } from '../../dist/csi/plugin-registry.js';
 import { startVolumeManager } from '../../dist/csi/volume-manager.js';
+import { createNodePlugins } from '../../dist/plugins/node-plugins.js';
 import { call, callAt, checkCases, checkFields, normalEvent, warningEvent } from '../support/expectations.ts';
 import { fake, fakeClient, podWith } from '../support/fakes.ts';
 import { Fixture } from '../support/fixture.ts';
@@ -60,17 +61,17 @@ async function serveDriver(f: Fixture, answers: object = {}): Promise<string> {
   return f.path('disk.sock');
 }
 
+const openPlugins = (f: Fixture) =>
+  createNodePlugins({ ...f.context, directory: f.path('plugins_registry'), nodeRegistered: () => Promise.resolve() });
+
 function startRegistry(f: Fixture) {
   const client = fakeClient(f, {
     'Node/node-1': node,
     'CSIDriver/disk': { spec: { nodeAllocatableUpdatePeriodSeconds: 20 } },
   });
-  const registry = createPluginRegistry({
-    ...f.context,
-    client,
-    directory: f.path('plugins_registry'),
-    currentNode: () => node,
-  });
+  const nodePlugins = openPlugins(f);
+  const registry = createPluginRegistry({ ...f.context, client, nodePlugins, currentNode: () => node });
+  nodePlugins.accept('CSIPlugin', registry.register);
   f.group.run('registry', registry.run);
   return registry;
 }
@@ -87,8 +88,9 @@ t.test('a driver is registered, asked again at its own period, and dropped with 
   });
   const registry = startRegistry(f);
   const scan = async () => {
+    await until(() => f.clock.pending, { equals: 2 });
     await f.clock.advance(10_000);
-    await until(() => f.clock.pending, { equals: 1 });
+    await until(() => f.clock.pending, { equals: 2 });
   };
   await t.rejects(registry.driver('other'), missing);
   const entry = { name: 'disk', nodeID: 'n', topologyKeys: ['rack', 'zone'], allocatable: { count: 7 } };
@@ -111,7 +113,7 @@ t.test('a driver is registered, asked again at its own period, and dropped with 
 });
 
 for (const [problem, answers, error, failingCall] of [
-  ['another type', { type: 'DRAPlugin' }, /type "DRAPlugin" are not supported/],
+  ['another type', { type: 'DevicePlugin' }, /type "DevicePlugin" are not supported/],
   ['no CSI version 1.x', { supported_versions: ['0.1', '10.0'] }, /versions \[0.1, 10.0\]/],
   ['no node ID', { node_id: '' }, /no node id/],
   ['a conflicting topology', { accessible_topology: { segments: { zone: 'south' } } }, /topology value collision/],
@@ -174,9 +176,11 @@ async function openVolumes(f: Fixture) {
   const refreshes: Promise<void>[] = [];
   const run: Fixture['group']['run'] = (name, task) =>
     name === 'volume refresh' ? void refreshes.push(task(f.signal)) : f.group.run(name, task);
-  const start = () =>
-    startVolumeManager(
+  const start = () => {
+    const nodePlugins = openPlugins(f);
+    const manager = startVolumeManager(
       fake({
+        nodePlugins,
         ...f.context,
         group: { run, signal: f.signal },
         client,
@@ -186,6 +190,9 @@ async function openVolumes(f: Fixture) {
         currentNode: () => node,
       }),
     );
+    nodePlugins.accept('CSIPlugin', manager.register);
+    return manager;
+  };
   const volumes = start();
   const setUp = () => volumes.setUp(pod, fake({ volume, bound: { claim, persistentVolume } }), f.signal);
   const takeMethods = () => f.takeCallNames(...volumeMethods);
@@ -261,7 +268,14 @@ t.test('an orphaned pod keeps its volume until the driver has unmounted it', asy
 
 t.test("CSI support starts when a driver's pod mounts this node's registry, and only as root", async (t) => {
   const f = new Fixture(t);
-  const options = { ...f.context, directory: f.path(), recordsDirectory: f.path('records'), group: f.spies('run') };
+  const nodePlugins = { accept: () => undefined };
+  const options = {
+    ...f.context,
+    nodePlugins,
+    directory: f.path(),
+    recordsDirectory: f.path('records'),
+    group: f.spies('run'),
+  };
   const mount = async ({ path, isRoot = true }: { path: string; isRoot?: boolean }) => {
     const volumes = createNodeCsi(fake(options), () => isRoot);
     volumes.expectDriver(podWith({ volumes: [{}, { hostPath: { path } }] }));

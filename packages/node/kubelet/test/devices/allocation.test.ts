@@ -8,6 +8,7 @@ import { readCheckpoint } from '../../dist/devices/allocations.js';
 import { resolveCdiDevices } from '../../dist/devices/cdi.js';
 import { noEdits } from '../../dist/devices/container-edits.js';
 import { createDeviceManager } from '../../dist/devices/device-manager.js';
+import { usualDirectories } from '../../dist/volume/node-directories.js';
 import { createTestPlugin, widgets } from '../support/device-plugin.ts';
 import { checkCases, checkFields, fails } from '../support/expectations.ts';
 import { containerWith, fake } from '../support/fakes.ts';
@@ -21,6 +22,8 @@ async function openDevices(f: Fixture) {
     directory: f.path('p'),
     checkpointFile,
     injectsCdiDevices: true,
+    nodeDirectories: usualDirectories,
+    claimedDevices: () => [],
     changed: () => undefined,
   });
   f.write('p/unrelated');

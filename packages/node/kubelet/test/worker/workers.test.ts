@@ -341,6 +341,7 @@ function openSync(f: Fixture, failure?: FatalProbe) {
         ...f.spies('warnAboutIgnored'),
         rejectionOf: (_, { image }) => image === 'refused' && { reason: 'FieldsRefused' },
       },
+      claims: { prepare: () => undefined },
       volumes: { prepare: f.spy('prepare', () => new Map()), takeLosses: () => new Map([['lost', 5000]]) },
       startSandbox: f.spy('startSandbox', (pod: Pod) => !pod.spec.hostPID && sandbox),
       startContainer: ({ container, attempt }) =>
@@ -529,6 +530,7 @@ t.test('cleanup keeps two attempts of a container, and the files of a pod with m
       directories: { uids: () => uids, remove: f.spy('remove files') },
       csi: { tearDownOrphans: () => new Set(['mounted']) },
       devices: { release: choosing('release devices') },
+      claims: { release: f.spy('release claims'), releaseOrphans: choosing('release claims') },
       replicas: { saveLogs: choosing('save logs'), ...f.spies('removeUnwanted') },
       logs: {
         removeContainer: f.spy('remove log'),
@@ -544,8 +546,8 @@ t.test('cleanup keeps two attempts of a container, and the files of a pod with m
     call('remove log', { uid: 'web-uid' }, { id: 'main-1' }),
     removeSandbox('unused'),
   ]);
-  cleanup.releaseDevices(podWith());
-  checkFields(t, f.takeCalls(), [call('release devices', ['web-uid'])]);
+  await cleanup.releaseDevices(podWith());
+  checkFields(t, f.takeCalls(), [call('release devices', ['web-uid']), call('release claims', 'web-uid')]);
   await cleanup.removePod(podWith());
   checkFields(t, f.takeCalls(), [
     ...['newest', 'box', 'unused'].map(removeSandbox),
@@ -557,6 +559,7 @@ t.test('cleanup keeps two attempts of a container, and the files of a pod with m
   await cleanup.removeOrphanedFiles((uid) => uid !== 'web-uid');
   checkFields(t, f.takeCalls(), [
     call('release devices', ['orphan', 'mounted', 'foreign']),
+    call('release claims', ['orphan', 'mounted', 'foreign']),
     call('save logs', ['orphan', 'mounted']),
     call('remove logs', ['orphan', 'mounted']),
     call('remove files', 'orphan'),

@@ -109,7 +109,7 @@ t.test(
     );
     t.ok(
       node.ignores.includes('SecurityContext.appArmorProfile') &&
-        node.rejects.includes('PodSpec.resourceClaims') &&
+        node.rejects.includes('Container.volumeDevices') &&
         [...node.ignores, ...node.rejects].every((field) => field.includes('.')),
     );
     t.strictSame(
