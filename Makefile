@@ -190,7 +190,7 @@ chaos-cluster: build ## inject faults into a cluster of five machines (ROUNDS=23
 # docs/internals/conformance.md describes the other variables of these two targets. Both need root and Go, and first
 # build Kubernetes from its Go module.
 conformance: runnable testable ## run Kubernetes' own e2e tests (TARGET=local|user|machines SUITE=conformance|other FOCUS=REGEXP PROCS=8)
-	node dist-tools/programs/build.js upstream add-ons debian-e2e-images
+	node dist-tools/programs/build.js upstream sample-device-plugin add-ons debian-e2e-images
 	node dist-test/conformance/kubernetes/official/main.js
 
 differential: build ## compare Flotilla with the real Kubernetes and Docker (REQUESTS=10000 HISTORIES=110 PLACEMENTS=1000 LIFE_CYCLES=100 COMPOSE_HISTORIES=200 SEED=1)

@@ -47,6 +47,7 @@ export const libraryManifests = {
   'docker-compose': 'docker-compose/environment.yml',
   'guestbook-packages': '../../examples/compose/web/package.json',
   kubernetes: 'kubernetes/environment.yml',
+  'sample-device-plugin': 'upstream/go.mod',
   'add-ons': 'add-ons/environment.yml',
   'docker-cli': 'docker-cli/environment.yml',
   grpcurl: 'grpcurl/environment.yml',

@@ -163,6 +163,11 @@ const install: Readonly<Record<Library, (manifest: string, directory: string, fi
   runc: createEnvironment,
   tilt: createEnvironment,
   upstream: installUpstream,
+  'sample-device-plugin': (manifest, directory) => {
+    const go = ['CGO_ENABLED=0', 'go', '-C', join(toolSources, dirname(manifest))];
+    const flags = ['-gcflags=all=-dwarf=false', '-ldflags=-s -w', '-o', `${directory}/bin/`];
+    run('env', [...go, 'build', ...flags, 'k8s.io/kubernetes/test/images/sample-device-plugin']);
+  },
   'python-grpc': installPythonPackages,
   'python-kubernetes': installPythonPackages,
   'java-fabric8': (manifest, directory) => {
@@ -182,7 +187,7 @@ function installerOf(tool: Tool): readonly [program: string, source: string] {
   if (tool.startsWith('debian-')) return ['mmdebstrap', 'on Debian: apt install mmdebstrap'];
   if (tool.startsWith('python-')) return ['pip3', 'on Debian: apt install python3-pip'];
   if (tool === 'java-fabric8') return ['mvn', 'on Debian: apt install default-jdk-headless maven'];
-  return isLibrary(tool) && !['containerd', 'cert-manager', 'upstream'].includes(tool)
+  return isLibrary(tool) && !['containerd', 'cert-manager', 'upstream', 'sample-device-plugin'].includes(tool)
     ? ['npm', 'it comes with Node']
     : ['go', 'see https://go.dev/doc/install'];
 }

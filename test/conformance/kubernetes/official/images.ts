@@ -1,13 +1,14 @@
 /**
  * Builds stand-ins for the images that Kubernetes' tests pull from registry.k8s.io. They hold the real Go and C programs
- * of those images, on Debian instead of Alpine. The test program names the tags, so a new release needs no change here
- * unless it needs a new image.
+ * of those images, on Debian instead of Alpine. The test program names most tags, so a new release seldom needs a
+ * change here.
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type LayerEntry, packTar } from '@flotilla/oci/test/support/image-bench';
 import { addOnProgram, programPath, upstreamProgram } from '../../../support/programs.ts';
+import { root } from '../../../support/runner/suites.ts';
 import { type Blob, type Image, blobPath, packImage, toBlob } from './registry-storage.ts';
 
 export const imageRegistry = 'registry.k8s.io';
@@ -21,6 +22,10 @@ const link = (name: string, linkname: string): LayerEntry => ({ name, type: 'sym
 const program = (name: string, path: string, mode = 0o755): LayerEntry => ({ name, text: readFileSync(path), mode });
 /** Reads a file of `test/images/` in Kubernetes' source. */
 const imageSource = (path: string): Buffer => readFileSync(join(programPath('upstream'), 'images', path));
+
+/** The tags that only the tests' embedded manifests name, so that the test program does not list them. */
+const namesInManifests = ['e2e-test-images/sample-device-plugin:1.8.0'];
+const socketProxy = join(root, 'test/conformance/kubernetes/official/hostpathplugin.pl');
 
 const users = `root:x:0:0:root:/root:/bin/sh
 www-data:x:33:33::/var/www:/bin/false
@@ -108,14 +113,15 @@ async function buildRepositories(): Promise<Readonly<Record<string, Image>>> {
     ],
     config: { Entrypoint: ['/agnhost'], Cmd: ['test-webserver'] },
   });
-  const single = async (name: string): Promise<Image> => ({
-    layers: [busybox, await layer(program(name, upstreamProgram(name)))],
+  const single = async (name: string, path = upstreamProgram(name)): Promise<Image> => ({
+    layers: [busybox, await layer(program(name, path))],
     config: { Entrypoint: [`/${name}`] },
   });
   const nginx = await layer(
     { name: 'usr/share/nginx/html/index.html', text: '<h1>Welcome to nginx!</h1>\n' },
     { name: 'etc/nginx/nginx.conf', text: nginxConfig },
   );
+  const devicePlugin = join(programPath('sample-device-plugin'), 'bin/sample-device-plugin');
   const [etcd = ''] = lines(output('which', 'etcd'));
   return {
     'build-image/distroless-iptables': { layers: [debian], config: {} },
@@ -132,8 +138,13 @@ async function buildRepositories(): Promise<Readonly<Record<string, Image>>> {
     'e2e-test-images/nonroot': { layers: [busybox], config: { User: '1234', Cmd: ['sh'] } },
     'e2e-test-images/regression-issue-74839': await single('regression-issue-74839'),
     'e2e-test-images/sample-apiserver': await single('sample-apiserver'),
+    'e2e-test-images/sample-device-plugin': await single('sample-device-plugin', devicePlugin),
     etcd: { layers: [debian, await layer(program('usr/local/bin/etcd', etcd))], config: { Cmd: ['etcd'] } },
     pause,
+    'sig-storage/hostpathplugin': {
+      layers: [...alpine, await layer(program('hostpathplugin', socketProxy))],
+      config: {},
+    },
   };
 }
 
@@ -144,7 +155,7 @@ export async function buildImages(): Promise<ReadonlyMap<string, Image>> {
     .filter((name) => name.startsWith(`${imageRegistry}/`))
     .map((name) => name.slice(imageRegistry.length + 1));
   return new Map(
-    names.flatMap((name) => {
+    [...names, ...namesInManifests].flatMap((name) => {
       const image = repositories[name.replace(/:.*/, '')];
       return image ? [[name, image] as const] : [];
     }),

@@ -8,8 +8,12 @@
 - reason: They are disruptive.
   labels: [Disruptive]
 
-- reason: They need a feature gate that is off by default.
+- reason: They need a feature gate that is off by default. Of those gates, Flotilla has GenericWorkload on.
   labels: [Feature:OffByDefault]
+  except: 'FeatureGate: consistsOf GenericWorkload'
+
+- reason: They need resource.k8s.io/v1beta1 or v1beta2, which kube-apiserver does not serve by default.
+  tests: [with v1beta1 API supports, with v1beta2 API supports]
 
 - reason: They need the feature gates StorageVersionAPI and CBORServingAndStorage, which are off by default.
   labels: [Feature:StorageVersionAPI, Feature:CBOR]

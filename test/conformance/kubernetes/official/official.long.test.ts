@@ -12,6 +12,7 @@ const skip =
   hostsMissing() ||
   missingTools('docker-registry', 'etcd') ||
   skipWithout('upstream') ||
+  skipWithout('sample-device-plugin') ||
   skipWithout('add-ons') ||
   skipWithout('debian-e2e-images');
 

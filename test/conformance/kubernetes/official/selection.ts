@@ -23,6 +23,8 @@ export interface Selection {
 interface LeftOut {
   readonly reason: string;
   readonly labels?: readonly string[];
+  /** A Ginkgo label filter for the tests that run although they have one of `labels`. */
+  readonly except?: string;
   /** Parts of the tests' full names. */
   readonly tests?: readonly string[];
   /** Regular expressions for the tests' full names. */
@@ -57,7 +59,9 @@ export function selectionFlags({ target, suite, focus, labels }: Selection): rea
   }[suite];
   const filters = [
     ...ofSuite,
-    ...leftOut.flatMap((entry) => entry.labels ?? []).map((label) => `!${label}`),
+    ...leftOut.flatMap(({ labels: own = [], except }) =>
+      own.map((label) => `!${label}${except ? ` || (${except})` : ''}`),
+    ),
     ...(target === 'user' && suite !== 'all' ? ['!Environment:NotInUserNS'] : []),
     ...(labels ? [labels] : []),
   ];
