@@ -227,7 +227,7 @@ interface SharedParts {
 
 /** Returns the function that assembles the parts of one pod's worker. */
 function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
-  const { nodeRuntime, client, node, podsDirectory, admission, csi, claims, recordEvent, clock, logger } = options;
+  const { nodeRuntime, client, node, admission, csi, claims, recordEvent, clock, logger } = options;
   const { containers: runtime, dial, images, stats, fileOwners, ignores, rejects, podLimits } = nodeRuntime;
   const { ownUser, userNamespaceProblem } = nodeRuntime;
   const { directories, services, configWatches, configs, targets, runHook, createStops } = shared;
@@ -315,17 +315,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
       counters: options.metrics.userNamespaced,
     });
     const pause = createPause(pod, nodeRuntime.streaming);
-    const statusOf = statusGenerator({
-      node,
-      podsDirectory,
-      prober,
-      sync,
-      resizer,
-      hookFailures,
-      pause,
-      claims,
-      clock,
-    });
+    const statusOf = statusGenerator({ ...options, prober, sync, resizer, hookFailures, pause });
     return { prober, stops, volumes, sync, pause, statusOf };
   };
 }

@@ -197,7 +197,7 @@ export class ClaimManager {
 }
 
 function toRecord({ metadata, status }: resourceV1.ResourceClaim, podUid: string): ClaimRecord {
-  const { namespace = '', name = '', uid = '' } = metadata;
+  const { namespace = '', name, uid = '' } = metadata;
   const results = status?.allocation?.devices?.results ?? [];
   return {
     namespace,

@@ -81,8 +81,7 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
   const backoff = createRestartBackoff();
   const waiting = new Map<string, Waiting>();
   const noteBackoff = backoffReporter(recordEvent, backoff, waiting);
-  const prepareClaims = claimPreparer(steps.claims, options, waiting);
-  const prepareVolumes = volumePreparer(volumes, options, waiting);
+  const prepare = podPreparer(steps, options, waiting);
   const findWithLostVolumes = lostVolumeFinder(volumes, recordEvent);
   /** IDs of the containers that were stopped for a restart. The restart policy ignores their exit codes. */
   const replaced = new Set<string>();
@@ -121,15 +120,11 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
     return { ...plan, starts };
   };
 
-  /**
-   * Starts the containers of the plan, after setting up the claims, the volumes and the sandbox. Returns true if a
-   * step failed and must be retried later.
-   */
+  /** Prepares the pod and its sandbox, and starts the plan's containers. Returns true if a step must be retried. */
   const start = async (pod: Pod, plan: PodPlan, view: PodView): Promise<boolean> => {
     if (plan.starts.length === 0) return false;
     options.counters?.countStart(pod);
-    if (!(await prepareClaims(pod, plan, view))) return true;
-    const paths = await prepareVolumes(pod, plan);
+    const paths = await prepare(pod, plan, view);
     if (!paths) return true;
     if (plan.starts.some(({ attempt }) => attempt === 0)) fieldChecks.warnAboutIgnored(pod);
     const ready = readySandbox(view);
@@ -180,46 +175,30 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
 }
 
 /**
- * Returns a function that has a pod's ResourceClaims prepared. If that fails, the function marks the planned containers
- * as waiting and returns false, and no container may start.
+ * Returns a function that has a pod's ResourceClaims prepared, sets up its volumes, and returns the volumes' paths. If
+ * either fails, that function marks the planned containers as waiting and returns undefined, and no container may start.
  */
-function claimPreparer(
-  claims: SyncSteps['claims'],
+function podPreparer(
+  { claims, volumes }: SyncSteps,
   { recordEvent, signal }: ContainerSyncOptions,
   waiting: Map<string, Waiting>,
 ) {
-  return async (pod: Pod, { starts }: PodPlan, view: PodView): Promise<boolean> => {
+  return async (pod: Pod, { starts }: PodPlan, view: PodView): Promise<VolumePaths | undefined> => {
+    const block = (reason: string, message: string): undefined => {
+      recordEvent(pod, { type: 'Warning', reason, message });
+      for (const { container } of starts) waiting.set(container.name, { reason: 'ContainerCreating', message });
+    };
     try {
       await claims.prepare({ pod, hasSandbox: readySandbox(view) !== undefined }, signal);
-      return true;
     } catch (error) {
-      if (signal.aborted) return false;
-      const message = `Failed to prepare dynamic resources: ${errorMessageOf(error)}`;
-      recordEvent(pod, { type: 'Warning', reason: 'FailedPrepareDynamicResources', message });
-      for (const { container } of starts) waiting.set(container.name, { reason: 'ContainerCreating', message });
-      return false;
+      if (signal.aborted) return undefined;
+      return block('FailedPrepareDynamicResources', `Failed to prepare dynamic resources: ${errorMessageOf(error)}`);
     }
-  };
-}
-
-/**
- * Returns a function that sets up a pod's volumes and returns their paths. If a volume cannot be set up, that function
- * marks the planned containers as waiting and returns undefined, and no container may start.
- */
-function volumePreparer(
-  volumes: SyncSteps['volumes'],
-  { recordEvent, signal }: ContainerSyncOptions,
-  waiting: Map<string, Waiting>,
-) {
-  return async (pod: Pod, { starts }: PodPlan): Promise<VolumePaths | undefined> => {
     try {
       return await volumes.prepare(pod, signal);
     } catch (error) {
       if (errorCodeOf(error) !== 'MOUNT_FAILED') throw error;
-      const message = errorMessageOf(error);
-      recordEvent(pod, { type: 'Warning', reason: 'FailedMount', message });
-      for (const { container } of starts) waiting.set(container.name, { reason: 'ContainerCreating', message });
-      return undefined;
+      return block('FailedMount', errorMessageOf(error));
     }
   };
 }
