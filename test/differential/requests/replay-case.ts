@@ -64,7 +64,7 @@ function causeIn(
 ): string {
   // Repeats matter only in a conversion between versions, which is tested with the custom kind Widget.
   const repeats = [stored, answer.body].some((object) => object?.['kind'] === 'Widget' && hasRepeats(object));
-  if (place === 'adds all' && repeats) return ' with repeats in metadata';
+  if (place.startsWith('adds Update/') && repeats) return ' with repeats in metadata';
   if (place === 'adds all' && hasKeylessCondition) return ' with a keyless condition';
   const isExternalName = valueAt(stored, ['spec', 'type']) === 'ExternalName';
   return isExternalName && place.includes('.internalTrafficPolicy') ? ' of an ExternalName' : '';

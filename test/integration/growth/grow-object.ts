@@ -144,7 +144,8 @@ function growCollection(place: Place, value: unknown, steps: readonly string[], 
     return [...indexes.map((index, at) => itemAt(index, kept(at))), ...present.slice(indexes.length)];
   }
   const present = isRecord(value) ? value : {};
-  const prefix = `${steps.length === 0 && isWrong(growth) ? '-!' : ''}${isResourceList(place) ? 'example.com/r' : 'k'}`;
+  const needsDomain = isResourceList(place) || /userAnnotations$/iu.test(field);
+  const prefix = `${steps.length === 0 && isWrong(growth) ? '-!' : ''}${needsDomain ? 'example.com/r' : 'k'}`;
   const entries = indexes.map((index) => [prefix + index, itemAt(index, present[prefix + index])] as const);
   return { ...present, ...Object.fromEntries(entries) };
 }

@@ -17,7 +17,7 @@ const neverValid: Readonly<Record<string, RegExp>> = {
   'the field is forbidden at that place':
     /emplate\.spec\.ephemeralContainers|ephemeralContainers\[\]\.(?:ports|res|\w+Probe|lifecycle)|ephemeralContainerStatuses\[\]\.allocatedResourcesStatus|volumeClaimTemplate\.metadata|^ResourceClaimTemplate spec\.metadata|spec\.resources\.claims|jobTemplate\.spec\.selector|^Role .*nonResourceURLs|inlineVolumeSpec\.(?!csi|accessModes|mountOptions)|\.(?:patternProperties|dependencies|definitions)$/u,
   'it holds a few items at most':
-    /\.(?:resizePolicy|podIPs|hostIPs|clusterIPs|ipFamilies|policyTypes|cidrs|validationActions|usages|selectableFields|validValues|binding\w*Conditions)$|consumesCounters|matchFields\[\]\.values|^PersistentVolume spec\.capacity|^ResourceSlice .*nodeSelectorTerms$|allocation\.devices\.config\[\]\.requests/u,
+    /\.(?:resizePolicy|podIPs|hostIPs|clusterIPs|ipFamilies|policyTypes|cidrs|validationActions|usages|selectableFields|validValues|binding\w*Conditions)$|consumesCounters|schedulingConstraints\.topology$|^PodCertificateRequest status\.conditions|matchFields\[\]\.values|^PersistentVolume spec\.capacity|^ResourceSlice .*nodeSelectorTerms$|allocation\.devices\.config\[\]\.requests/u,
   'its items need more than a row in valid-values.ts':
     /spec\.resources\.(?:limits|requests)$|list-map-keys$|^ResourceSlice spec\.devices\[\]\.nodeSelector/u,
 };

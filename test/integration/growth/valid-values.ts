@@ -84,6 +84,12 @@ export const structs: Readonly<Record<string, Row<JsonObject>>> = {
   ConfigMapVolumeSource: named,
   SecretProjection: named,
   ConfigMapProjection: named,
+  ClusterTrustBundleProjection: (i) => ({ signerName: 'example.com/signer', path: `v${i}` }),
+  PodCertificateProjection: (i) => ({
+    signerName: 'example.com/signer',
+    keyType: 'ED25519',
+    credentialBundlePath: `v${i}`,
+  }),
   ISCSIVolumeSource: iscsi,
   ISCSIPersistentVolumeSource: iscsi,
   PersistentVolumeClaimTemplate: () => ({ spec: claimSpec }),
@@ -102,6 +108,7 @@ export const structs: Readonly<Record<string, Row<JsonObject>>> = {
   HostAlias: (i) => ({ ip: address(i), hostnames: [`v${i}`] }),
   PodDNSConfigOption: named,
   PodResourceClaim: (i) => ({ name: `v${i}`, resourceClaimName: `v${i}` }),
+  PodGroupTemplate: (i) => ({ name: `v${i}`, schedulingPolicy: { basic: {} } }),
   PodIP: (i) => ({ ip: address(i) }),
   ResourceStatus: (i) => ({ name: `claim:v${i}` }),
   ResourceHealth: (i) => ({ resourceID: `v${i}`, health: 'Healthy' }),
@@ -253,7 +260,6 @@ export const besides: readonly (readonly [field: RegExp, others: Readonly<Record
   [/^ResourceClaimStatus\.reservedFor$/u, { allocation: {} }],
   [/^ResourceSliceSpec\.nodeSelector$/u, { nodeName: null }],
   [/^ResourceSliceSpec\.sharedCounters$/u, { devices: null }],
-  [/^DeviceAttribute\./u, { string: null }],
   [/^\.retention$/u, { retention: { containerId: 'c', volumesId: 'v' } }],
 ];
 
@@ -263,7 +269,7 @@ export const besides: readonly (readonly [field: RegExp, others: Readonly<Record
  * its companion. If the resulting path ends in a struct, each item of the enclosing list gets that struct.
  */
 export const companions: readonly (readonly [path: RegExp, companion: string])[] = [
-  [/^(.*spec)\.\w+\[\]\.volumeMounts$/u, '$1.volumes'],
+  [/^(.*spec)\.\w+\[\]\.volumeMounts(?:\[\]\.bindMountOptions)?$/u, '$1.volumes'],
   [/^(.*spec)\.\w+\[\]\.volumeDevices$/u, '$1.volumes[].persistentVolumeClaim'],
   [/^(.*spec)\.\w+\[\]\.resources\.claims$/u, '$1.resourceClaims'],
   [/^(.*ontainers\[\]\.resources)\.requests$/u, '$1.limits'],

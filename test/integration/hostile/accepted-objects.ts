@@ -23,6 +23,13 @@ const devices = { requests: [{ name: 'gpu', exactly: { deviceClassName: 'gpu.exa
 /** A certificate signing request with an Ed25519 key, for CN=jane. */
 const signingRequest =
   'LS0tLS1CRUdJTiBDRVJUSUZJQ0FURSBSRVFVRVNULS0tLS0KTUlHT01FSUNBUUF3RHpFTk1Bc0dBMVVFQXd3RWFtRnVaVEFxTUFVR0F5dGxjQU1oQVBzMlhhZmVjM3FWN0RldQpDSUwyWWJUZjRaNEV3bnMvWFlheWgzelVpV1lnb0FBd0JRWURLMlZ3QTBFQWdHeUpnQmZxRHA0SGZwV0ozWjliCmVsTzZpRUVVbUdkMFRqc0NFWDJVSnBwZlRNRjNRUHhUbmFmVnd2VnQ1clpaQ3cvcXdNK0IvdWVLUzdPTnRTbWUKRGc9PQotLS0tLUVORCBDRVJUSUZJQ0FURSBSRVFVRVNULS0tLS0K';
+/** The same for CN=x, without the PEM armor. */
+const stubRequest =
+  'MIGLMD8CAQAwDDEKMAgGA1UEAwwBeDAqMAUGAytlcAMhAGbcbobdtpnZt8Vrw0tOsANBEWazumRlk4uVVV4SC9xQoAAwBQYDK2VwA0EAjRX2JZMf5TBhu5a8pw/j4UEMAh+p4vZ5Clc9NkJXUn/InJYDZ0jV6vXbc1aVwqcFjztPdK+JTrJRSZ2hV9yyDw==';
+/** A self-signed CA certificate. */
+const trustBundle =
+  '-----BEGIN CERTIFICATE-----\nMIHsMIGfoAMCAQICFC6SLfWuaHBXxMcLDQsqMtrSui1PMAUGAytlcDAMMQowCAYD\nVQQDDAFhMB4XDTI3MDEwODEzMjAyM1oXDTM3MDEwNTEzMjAyM1owDDEKMAgGA1UE\nAwwBYTAqMAUGAytlcAMhAGbcbobdtpnZt8Vrw0tOsANBEWazumRlk4uVVV4SC9xQ\noxMwETAPBgNVHRMBAf8EBTADAQH/MAUGAytlcANBAGIcmDrSUNVfhn5W0Nce4kOT\nMDMnihhFOnBICo6c7XhBTxtqlLFhFXHv7xLrrFREltuf/XQNpO8pG9F+W035agA=\n-----END CERTIFICATE-----\n';
+const schedulingPolicy = { gang: { minCount: 2 } };
 
 /** Objects that the API server accepts, by `apiVersion kind`, without name and namespace. */
 export const acceptedObjects: Readonly<Record<string, Json>> = {
@@ -118,6 +125,23 @@ export const acceptedObjects: Readonly<Record<string, Json>> = {
   'flowcontrol.apiserver.k8s.io/v1 PriorityLevelConfiguration': {
     spec: { type: 'Limited', limited: { limitResponse: { type: 'Queue', queuing: {} } } },
   },
+  'certificates.k8s.io/v1 ClusterTrustBundle': { spec: { trustBundle } },
+  'certificates.k8s.io/v1 PodCertificateRequest': {
+    spec: {
+      signerName: 'example.com/signer',
+      podName: 'x',
+      podUID: 'p',
+      serviceAccountName: 'default',
+      serviceAccountUID: 's',
+      nodeName: 'n',
+      nodeUID: 'n',
+      stubPKCS10Request: stubRequest,
+    },
+  },
+  'scheduling.k8s.io/v1beta1 PodGroup': { spec: { schedulingPolicy } },
+  'scheduling.k8s.io/v1beta1 Workload': { spec: { podGroupTemplates: [{ name: 'v0', schedulingPolicy }] } },
+  'storagemigration.k8s.io/v1 StorageVersionMigration': { spec: { resource: { group: '', resource: 'podtemplates' } } },
+  'resource.k8s.io/v1 DeviceTaintRule': { spec: { taint: { key: 'broken', effect: 'NoSchedule' } } },
   'resource.k8s.io/v1 DeviceClass': { spec: { selectors: [{ cel: { expression: 'true' } }] } },
   'resource.k8s.io/v1 ResourceClaim': { spec: { devices } },
   'resource.k8s.io/v1 ResourceClaimTemplate': { spec: { spec: { devices } } },

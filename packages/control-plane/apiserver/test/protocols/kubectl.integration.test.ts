@@ -69,7 +69,7 @@ spec: {selector: {app: web}, ports: [{port: 8080}]}
 `;
 
 t.test('kubectl version, api-resources, api-versions and explain describe the API server', { skip }, async (t) => {
-  t.match(await ok('version'), 'Server Version: v1.36');
+  t.match(await ok('version'), 'Server Version: v1.37');
   const resources = await ok('api-resources');
   for (const row of [
     'pods po v1 true Pod',

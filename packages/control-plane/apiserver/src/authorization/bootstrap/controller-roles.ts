@@ -126,6 +126,7 @@ node-controller
   patch,update core pods/status
   read,delete core pods
   create,patch,update core,events.k8s.io events
+  read coordination.k8s.io leases
 persistent-volume-binder
   read,create,delete,update core persistentvolumes
   update core persistentvolumes/status
