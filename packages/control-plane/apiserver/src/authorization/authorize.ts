@@ -31,7 +31,7 @@ export async function authorize(
   throw forbiddenPath(user, attributes, why);
 }
 
-function forbiddenResource(user: User, attributes: ResourceAttributes, why: string): ApiError {
+export function forbiddenResource(user: User, attributes: ResourceAttributes, why = ''): ApiError {
   const { verb, group, namespace, name } = attributes;
   const scope = namespace === '' ? 'at the cluster scope' : `in the namespace ${JSON.stringify(namespace)}`;
   const what = `resource ${JSON.stringify(qualifiedResource(attributes))} in API group ${JSON.stringify(group)}`;

@@ -91,7 +91,10 @@ t.test(
     const own = await userWith('own', right('arbitrary-node:patch', device.driver));
     const foreign = await userWith('foreign', right('arbitrary-node:patch', 'other.example.com'));
     t.equal(outcome(await own.patch(path, body)), 'accepted');
-    t.match(outcome(await foreign.patch(path, body)), refused);
+    t.match(
+      outcome(await foreign.patch(path, body)),
+      /^422 .* is forbidden: User "foreign" cannot arbitrary-node:update resource "resourceclaims\/driver"/u,
+    );
 
     const account = 'system:serviceaccount:default:driver';
     await grant(account, right('associated-node:patch', device.driver));

@@ -6,6 +6,7 @@
  * plugin.
  */
 import { type FieldError, deepEqual, forbiddenField, invalidObject, type resourceV1 as v1 } from '@flotilla/api';
+import { forbiddenResource } from '../../authorization/authorize.ts';
 import { type User, accountOfUserName } from '../../request/user.ts';
 import {
   type Action,
@@ -73,8 +74,14 @@ async function statusErrors(attributes: AdmissionAttributes, allows: Allows): Pr
     at: Required<Pick<Action, 'subresource' | 'namespace' | 'name'>>,
   ): Promise<void> => {
     for (const verb of verbs) if (await allows(user, { verb, ...resource, ...at })) return;
-    const right = `resource="resourceclaims/${at.subresource}"${at.name === '' ? '' : `, name="${at.name}"`}`;
-    errors.push(forbiddenField(field, `the change requires ${right} with one of the verbs ${verbs.join(', ')}`));
+    const { message } = forbiddenResource(user, {
+      type: 'resource',
+      verb: verbs[0] ?? '',
+      ...resource,
+      ...at,
+    });
+    const right = `resource="resourceclaims/${at.subresource}" with one of the verbs ${verbs.join(', ')}`;
+    errors.push(forbiddenField(field, `changing ${field} requires ${right}: ${message}`));
   };
 
   if (!deepEqual([next.allocation, next.reservedFor ?? []], [old.allocation, old.reservedFor ?? []])) {
