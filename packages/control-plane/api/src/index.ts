@@ -196,6 +196,7 @@ export {
   findResourceShortage,
   isBackedByClaim,
 } from './pod/node-fit.ts';
+export { declaredFeatures, restartAllContainersFeature } from './pod/node-features.ts';
 export { matchingRestartAction, mayRestartAll, restartsAfter } from './pod/lifecycle.ts';
 export { isFinished } from './pod/phase.ts';
 export { isMirrorPod, mirrorPodAnnotation } from './pod/annotations.ts';

@@ -178,6 +178,9 @@ function nodeEvents(old: Node | undefined, node: Node): ClusterEvent[] {
     events.push({ type: 'nodeAllocatableChanged', node });
   }
   if (old.spec?.unschedulable !== node.spec?.unschedulable) events.push({ type: 'nodeSchedulableChanged', node });
+  if (!deepEqual(old.status?.declaredFeatures, node.status?.declaredFeatures)) {
+    events.push({ type: 'nodeFeaturesChanged', node });
+  }
   return events;
 }
 

@@ -44,6 +44,7 @@ const eventLabels: Readonly<Record<MoveCause, string>> = {
   nodeSchedulableChanged: 'NodeUpdateNodeTaint',
   nodeLabelsChanged: 'NodeUpdateNodeLabel',
   nodeAllocatableChanged: 'NodeUpdateNodeAllocatable',
+  nodeFeaturesChanged: 'NodeUpdateNodeDeclaredFeature',
   podPlaced: 'AssignedPodAdd',
   podRemoved: 'AssignedPodDelete',
   namespaceLabelsChanged: 'NamespaceUpdate',

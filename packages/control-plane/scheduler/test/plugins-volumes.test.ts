@@ -143,3 +143,81 @@ t.test(
     t.end();
   },
 );
+
+const inStorage = (kind: string, name: string, fields: object) => ({
+  apiVersion: 'storage.k8s.io/v1',
+  kind,
+  metadata: { name },
+  ...fields,
+});
+const sized = [
+  waitingClaim[0],
+  { ...waitingClaim[1], spec: { ...waitingClaim[1].spec, resources: { requests: { storage: '1Gi' } } } },
+];
+const published = [
+  inStorage('CSIDriver', 'other-disks', { spec: { storageCapacity: true } }),
+  ...Object.entries({ a: '4Gi', b: '10Gi' }).map(([name, capacity]) =>
+    inStorage('CSIStorageCapacity', name, {
+      storageClassName: 'late',
+      capacity,
+      nodeTopology: { matchLabels: { 'kubernetes.io/hostname': name } },
+    }),
+  ),
+];
+const availableInSouth = {
+  apiVersion: 'v1',
+  kind: 'PersistentVolume',
+  metadata: { name: 'free' },
+  spec: {
+    storageClassName: 'late',
+    accessModes: ['ReadWriteOnce'],
+    capacity: { storage: '2Gi' },
+    nodeAffinity: inSouth,
+  },
+  status: { phase: 'Available' },
+};
+const user = pod('new', { volumes: [claimed('new')] });
+
+testRows([
+  {
+    rule: 'the node with the most storage left scores highest',
+    plugin: 'VolumeBinding',
+    cluster: [...twoNodes, ...sized, ...published],
+    pod: user,
+    answers: { a: 75, b: 90 },
+  },
+  {
+    rule: 'a rising shape prefers the fullest storage',
+    plugin: 'VolumeBinding',
+    args: {
+      shape: [
+        { utilization: 0, score: 0 },
+        { utilization: 100, score: 10 },
+      ],
+    },
+    cluster: [...twoNodes, ...sized, ...published],
+    pod: user,
+    answers: { a: 25, b: 10 },
+  },
+  {
+    rule: 'an existing volume is scored by its size, and storage of an unknown size gets no points',
+    plugin: 'VolumeBinding',
+    cluster: [...twoNodes, ...sized, availableInSouth],
+    pod: user,
+    answers: { a: 0, b: 50 },
+  },
+  ...[true, false].map((preventPodSchedulingIfMissing) => ({
+    rule: `a node needs the volume’s driver only if the CSIDriver says so (${preventPodSchedulingIfMissing})`,
+    plugin: 'NodeVolumeLimits',
+    cluster: [
+      ...twoNodes,
+      node('without-csinode'),
+      ...sized,
+      inStorage('CSIDriver', 'other-disks', { spec: { preventPodSchedulingIfMissing } }),
+      inStorage('CSINode', 'a', { spec: { drivers: [{ name: 'other-disks', nodeID: 'a' }] } }),
+      inStorage('CSINode', 'b', { spec: { drivers: [] } }),
+    ],
+    pod: user,
+    answers: { a: true, b: !preventPodSchedulingIfMissing, 'without-csinode': !preventPodSchedulingIfMissing },
+  })),
+]);

@@ -357,3 +357,17 @@ t.test('the scheduler yields to the event loop between slow scheduling cycles', 
   await decisions;
   t.equal(Math.max(...cyclesInTurn), 1);
 });
+
+t.test('a pod that restarts all its containers waits for a node that declares the feature', async (t) => {
+  const { client, run, place } = await cluster(t);
+  const old = await client.resource(nodes).create(node('a'));
+  const restartPolicyRules = [{ action: 'RestartAllContainers', exitCodes: { operator: 'In', values: [1] } }];
+  const containers = [{ name: 'app', image: 'app', restartPolicy: 'Never', restartPolicyRules }];
+  await client.resource(pods).create(pod('new', { containers }));
+  await run(500);
+  t.match(await place('new'), /1 node\(s\) didn't match Pod's required features/);
+  const declaredFeatures = ['RestartAllContainersOnContainerExits'];
+  await client.resource(nodes).updateStatus({ ...old, status: { ...old.status, declaredFeatures } });
+  await run(2000);
+  t.equal(await place('new'), 'a');
+});

@@ -1,5 +1,12 @@
 /** Builds the Node object of a simulated node. */
-import { type Node, type NodeCondition, deadNodeAnnotation, gitVersion, timestamp } from '@flotilla/api';
+import {
+  type Node,
+  type NodeCondition,
+  deadNodeAnnotation,
+  declaredFeatures,
+  gitVersion,
+  timestamp,
+} from '@flotilla/api';
 
 export interface Machine {
   readonly name: string;
@@ -78,6 +85,7 @@ export function nodeObject({ name, ordinal, zone, rack, cpu, memory, pods }: Mac
       capacity: resources,
       allocatable: resources,
       conditions: nodeConditions([], nowMs),
+      declaredFeatures,
       addresses: [
         { type: 'InternalIP', address: simulatedHostIp(ordinal) },
         { type: 'Hostname', address: name },

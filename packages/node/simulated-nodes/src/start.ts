@@ -261,7 +261,9 @@ async function registerNode(
     allocatable = capacity,
     addresses = simulated?.addresses,
   } = node.status ?? {};
-  const status = machine.isAdopted ? { capacity, allocatable, addresses } : simulated;
+  const status = machine.isAdopted
+    ? { capacity, allocatable, addresses, declaredFeatures: simulated?.declaredFeatures }
+    : simulated;
   const conditions = nodeConditions(node.status?.conditions ?? [], clock.wallMs());
   await client.resource(nodes).updateStatus({ ...node, status: { ...node.status, ...status, conditions } }, { signal });
 }

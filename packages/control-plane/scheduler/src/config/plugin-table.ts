@@ -25,6 +25,7 @@ import { dynamicResources } from '../plugins/dynamic-resources/dynamic-resources
 import { imageLocality } from '../plugins/image-locality/image-locality.ts';
 import { interPodAffinity } from '../plugins/inter-pod-affinity/inter-pod-affinity.ts';
 import { nodeAffinity } from '../plugins/node-affinity/node-affinity.ts';
+import { nodeDeclaredFeatures } from '../plugins/node-declared-features/node-declared-features.ts';
 import { nodeName } from '../plugins/node-name/node-name.ts';
 import { nodePorts } from '../plugins/node-ports/node-ports.ts';
 import { nodeResourcesBalancedAllocation } from '../plugins/node-resources/balanced-allocation.ts';
@@ -87,25 +88,27 @@ const weightedResources: Schema<readonly WeightedResource[]> = optional(
 );
 const names = optional(list(text(/./, 'a name'), { min: 0, max: 256 }));
 
+const shape = converted(
+  list(mapping({ utilization: percentage, score: integer(0, 10) }), { min: 1, max: 101 }),
+  (points, report) => {
+    if (points.some(({ utilization }, i) => utilization <= (points[i - 1]?.utilization ?? -1))) {
+      report([], 'must have increasing utilization values');
+    }
+    return points;
+  },
+);
+
 const rawStrategy = mapping({
   type: optional(oneOf(['LeastAllocated', 'MostAllocated', 'RequestedToCapacityRatio']), 'LeastAllocated'),
   resources: weightedResources,
-  requestedToCapacityRatio: optional(
-    mapping({
-      shape: list(mapping({ utilization: percentage, score: integer(0, 10) }), { min: 1, max: 101 }),
-    }),
-  ),
+  requestedToCapacityRatio: optional(mapping({ shape })),
 });
 
 const scoringStrategy = converted(rawStrategy, (strategy, report): ScoringStrategy => {
   const { type, resources, requestedToCapacityRatio } = strategy;
   if (type !== 'RequestedToCapacityRatio') return { type, resources };
-  const shape = requestedToCapacityRatio?.shape ?? [];
-  if (shape.length === 0) report(['requestedToCapacityRatio'], 'must have a shape for this type');
-  if (shape.some(({ utilization }, i) => utilization <= (shape[i - 1]?.utilization ?? -1))) {
-    report(['requestedToCapacityRatio', 'shape'], 'must have increasing utilization values');
-  }
-  return { type, resources, shape };
+  if (!requestedToCapacityRatio) report(['requestedToCapacityRatio'], 'must have a shape for this type');
+  return { type, resources, shape: requestedToCapacityRatio?.shape ?? [] };
 });
 
 const spreadDefaults = optional(
@@ -153,8 +156,9 @@ export const pluginTable: readonly TableEntry[] = [
   { name: 'NodeVolumeLimits', factory: plain(nodeVolumeLimits) },
   {
     name: 'VolumeBinding',
-    factory: withArgs({ bindTimeoutSeconds: optional(integer(0, 86_400), 600) }, (context, args) =>
-      volumeBinding(context, args),
+    factory: withArgs(
+      { bindTimeoutSeconds: optional(integer(0, 86_400), 600), shape: optional(shape) },
+      (context, args) => volumeBinding(context, args),
     ),
   },
   { name: 'VolumeZone', factory: plain(volumeZone) },
@@ -211,6 +215,7 @@ export const pluginTable: readonly TableEntry[] = [
     factory: withArgs({ resources: weightedResources }, (_context, args) => nodeResourcesBalancedAllocation(args)),
   },
   { name: 'ImageLocality', factory: plain(() => imageLocality) },
+  { name: 'NodeDeclaredFeatures', factory: plain(() => nodeDeclaredFeatures) },
   { name: 'GangScheduling', factory: plain(() => gangScheduling) },
   { name: 'TopologyPlacementGenerator', factory: plain(() => topologyPlacement) },
   { name: 'DefaultBinder', factory: plain(({ client }) => defaultBinder(client)) },

@@ -18,6 +18,7 @@ export type ClusterEvent =
   | NodeEvent<'nodeLabelsChanged'>
   | NodeEvent<'nodeAllocatableChanged'>
   | NodeEvent<'nodeSchedulableChanged'>
+  | NodeEvent<'nodeFeaturesChanged'>
   /**
    * The scheduler has observed that a pod is bound to a node. When a bound pod's labels or requests change, or its
    * deletion begins, two events are emitted: `podRemoved` for the old version and `podPlaced` for the new version.
@@ -67,6 +68,7 @@ export const everyEvent: Required<EventsOfInterest> = {
   nodeLabelsChanged: always,
   nodeAllocatableChanged: always,
   nodeSchedulableChanged: always,
+  nodeFeaturesChanged: always,
   podPlaced: always,
   podRemoved: always,
   namespaceLabelsChanged: always,

@@ -10,12 +10,13 @@ import { createSmallKeyCache } from './small-key-cache.ts';
 
 const sharedSpecs = createSmallKeyCache<PodSpec>(4096);
 
-const leanContainer = ({ name, image, resources, ports, restartPolicy }: Container): Container => ({
+const leanContainer = ({ name, image, resources, ports, restartPolicy, restartPolicyRules }: Container): Container => ({
   name,
   image,
   ...(resources && { resources }),
   ...(ports?.some(({ hostPort }) => (hostPort ?? 0) > 0) && { ports }),
   ...(restartPolicy !== undefined && { restartPolicy }),
+  ...(restartPolicyRules && { restartPolicyRules }),
 });
 
 /**

@@ -82,6 +82,7 @@ function schedulesAlike(a: Node, b: Node): boolean {
     deepEqual(a.spec?.taints, b.spec?.taints) &&
     deepEqual(a.metadata.labels, b.metadata.labels) &&
     deepEqual(a.status?.allocatable, b.status?.allocatable) &&
+    deepEqual(a.status?.declaredFeatures, b.status?.declaredFeatures) &&
     deepEqual(a.status?.images, b.status?.images)
   );
 }

@@ -12,6 +12,7 @@ import {
   type Node,
   type NodeCondition,
   type NodeStatus,
+  declaredFeatures,
 } from '@flotilla/api';
 import { createInformer, isAlreadyExists, isNotFound, type ApiClient, type Informer } from '@flotilla/api-client';
 import {
@@ -240,13 +241,6 @@ async function create(options: NodeStatusOptions, signal: AbortSignal): Promise<
     return resource.get({ name }, { signal });
   }
 }
-
-/** Kubernetes' scheduler and API server let a pod use these features only on a node that lists them, in this order. */
-const declaredFeatures = [
-  'InPlacePodLevelResourcesVerticalScaling',
-  'InPlacePodVerticalScalingInitContainers',
-  'RestartAllContainersOnContainerExits',
-];
 
 function fixedStatusOf({ node, devices, kubeletPort }: NodeStatusOptions): NodeStatus {
   const { nodeName, hostAddresses, nodeInfo } = node;

@@ -1,5 +1,4 @@
 /** Tests exec probes, exec and attach in the process runtime, where containers are plain host processes. */
-import { once } from 'node:events';
 import { getEventListeners, once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

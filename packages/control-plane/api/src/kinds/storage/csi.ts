@@ -119,10 +119,6 @@ export const csiDrivers = defineKind<CSIDriver>({
       object.spec,
     ),
   }),
-  warnings: ({ spec }) =>
-    spec.preventPodSchedulingIfMissing === true
-      ? ['spec.preventPodSchedulingIfMissing is ignored: the scheduler may place pods on nodes that lack the driver']
-      : [],
   validate: validateDriver,
   validateUpdate: (object, old) => [
     ...validateDriver(object),

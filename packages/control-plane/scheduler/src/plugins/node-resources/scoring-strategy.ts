@@ -32,7 +32,7 @@ export const defaultResources: readonly WeightedResource[] = [
 ];
 
 /** The used and allocatable amounts of one resource on a node, assuming that the pod is placed there. */
-interface Use {
+export interface Use {
   readonly used: number;
   readonly allocatable: number;
 }
@@ -64,7 +64,7 @@ function scoreOf(strategy: ScoringStrategy, { used, allocatable }: Use): number 
     case 'MostAllocated':
       return Math.trunc((Math.min(used, allocatable) * maxNodeScore) / allocatable);
     case 'RequestedToCapacityRatio':
-      return onLine(strategy.shape, used > allocatable ? 100 : Math.trunc((used * 100) / allocatable));
+      return shapeScore(strategy.shape, { used, allocatable });
   }
 }
 
@@ -72,7 +72,8 @@ function scoreOf(strategy: ScoringStrategy, { used, allocatable }: Use): number 
  * Returns the score for a utilization by interpolating linearly between the points of `shape`. The points' scores (0 to
  * 10) are scaled to node scores (0 to 100).
  */
-function onLine(shape: readonly ShapePoint[], utilization: number): number {
+export function shapeScore(shape: readonly ShapePoint[], { used, allocatable }: Use): number {
+  const utilization = used >= allocatable ? 100 : Math.trunc((used * 100) / allocatable);
   const scale = maxNodeScore / 10;
   const after = shape.findIndex((point) => utilization <= point.utilization);
   const to = shape[after];

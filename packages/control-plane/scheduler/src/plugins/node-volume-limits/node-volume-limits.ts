@@ -1,10 +1,12 @@
 /**
  * The NodeVolumeLimits plugin enforces each CSI driver's limit on the number of volumes attached to a node. A volume
- * that several pods use is counted once.
+ * that several pods use is counted once. It also keeps a pod off the nodes that lack its volume's driver, if the
+ * CSIDriver asks for that.
  */
 import {
   type CSINode,
   type Pod,
+  csiDrivers,
   csiNodes,
   persistentVolumeClaims,
   persistentVolumes,
@@ -24,6 +26,14 @@ const rejection: Rejection = {
   remedy: 'another pod would have to release a volume on it',
 };
 
+/** The CSINode of a node without drivers, on which no in-tree volume is translated. */
+const bareNode: CSINode = {
+  apiVersion: 'storage.k8s.io/v1',
+  kind: 'CSINode',
+  metadata: { name: '' },
+  spec: { drivers: [] },
+};
+
 /**
  * Returns true if no limit could be exceeded even in the worst case, where all volumes are distinct and use the same
  * driver. This fast check does not read any PVC.
@@ -34,7 +44,7 @@ function isFarFromLimits({ spec }: CSINode, pod: Pod, places: Iterable<Place>): 
   return spec.drivers.every(({ allocatable }) => volumes <= (allocatable?.count ?? Infinity));
 }
 
-export function nodeVolumeLimits({ cache }: Pick<PluginContext, 'cache'>): Plugin {
+export function nodeVolumeLimits({ cache }: Pick<PluginContext, 'cache'>): Plugin<readonly string[]> {
   /** Returns the CSI volume of a PVC. An unbound PVC counts as the volume that will be provisioned for it. */
   const volumeOfClaim = (namespace: string | undefined, name: string, node: CSINode): CsiVolume | undefined => {
     const claim = cache(persistentVolumeClaims).get(nameKey({ namespace, name }));
@@ -52,13 +62,22 @@ export function nodeVolumeLimits({ cache }: Pick<PluginContext, 'cache'>): Plugi
     ),
   ];
 
+  const isRequired = (driver: string): boolean =>
+    cache(csiDrivers).get(driver)?.spec.preventPodSchedulingIfMissing === true;
+  const requiredDrivers = (pod: Pod): readonly string[] =>
+    volumesOf(pod, bareNode)
+      .map(({ driver }) => driver)
+      .filter(isRequired);
+
   return {
     name: 'NodeVolumeLimits',
     events: { nodeAdded: () => true, podRemoved: () => true, storageChanged: () => true },
     preFilter: (pod) =>
-      (pod.spec.volumes ?? []).length === 0 ? { outcome: 'skip' } : { outcome: 'filter', state: undefined },
-    filter(pod, nodes, row) {
+      (pod.spec.volumes ?? []).length === 0 ? { outcome: 'skip' } : { outcome: 'filter', state: requiredDrivers(pod) },
+    filter(pod, nodes, row, required) {
       const node = cache(csiNodes).get(nodes.nameOf(row));
+      const missing = required.find((driver) => !node?.spec.drivers.some(({ name }) => name === driver));
+      if (missing) return { reasons: [`${missing} CSI driver is not installed on the node`], resolvable: true };
       if (!node) return undefined;
       if (isFarFromLimits(node, pod, nodes.podsOn(row))) return undefined;
       const wanted = volumesOf(pod, node);

@@ -32,7 +32,16 @@ import type { ClaimState } from './claim-state.ts';
  */
 export type VolumeChoice =
   | { readonly type: 'bind'; readonly claim: PersistentVolumeClaim; readonly volume: PersistentVolume }
-  | { readonly type: 'provision'; readonly claim: PersistentVolumeClaim; readonly node: string };
+  | {
+      readonly type: 'provision';
+      readonly claim: PersistentVolumeClaim;
+      readonly node: string;
+      /** The free bytes that the driver publishes for the node, if it does. */
+      readonly capacity?: number | undefined;
+    };
+
+/** The storage from which a new volume can be provisioned. */
+type Space = Pick<Extract<VolumeChoice, { readonly type: 'provision' }>, 'capacity'>;
 
 const rejection = (reason: string, remedy: string): Rejection => ({ reasons: [reason], resolvable: false, remedy });
 const elsewhere = rejection(
@@ -75,11 +84,8 @@ interface Offers {
    * volume.
    */
   readonly volumes: readonly { readonly volume: PersistentVolume; readonly isNear: NodeMatcher }[];
-  /**
-   * Checks whether a new volume can be provisioned for the node.
-   * @returns the rejection, or undefined if provisioning is possible
-   */
-  rejectNew(node: Node): Rejection | undefined;
+  /** Checks whether a new volume can be provisioned for the node. */
+  spaceOn(node: Node): Space | Rejection;
 }
 
 type Caches = Pick<PluginContext, 'cache'>;
@@ -102,15 +108,17 @@ export function volumeChooser({ state, pending }: NodeVolumesInput, caches: Cach
 
 function choicesOn(node: Node, waiting: readonly Offers[]): readonly VolumeChoice[] | Rejection {
   const choices: VolumeChoice[] = [];
-  for (const { claim, volumes, rejectNew } of waiting) {
+  for (const { claim, volumes, spaceOn } of waiting) {
     const found = volumes.find(
       ({ volume, isNear }) => isNear(node) && !chosenVolumes(choices).includes(volume.metadata.name),
     );
-    const cause = found ? undefined : rejectNew(node);
-    if (cause) return cause;
-    choices.push(
-      found ? { type: 'bind', claim, volume: found.volume } : { type: 'provision', claim, node: node.metadata.name },
-    );
+    if (found) {
+      choices.push({ type: 'bind', claim, volume: found.volume });
+      continue;
+    }
+    const space = spaceOn(node);
+    if ('reasons' in space) return space;
+    choices.push({ type: 'provision', claim, node: node.metadata.name, capacity: space.capacity });
   }
   return choices;
 }
@@ -123,13 +131,13 @@ function offersFor(claim: PersistentVolumeClaim, pending: readonly VolumeChoice[
   const offer = (volume: PersistentVolume) => ({ volume, isNear: reachOf(volume) });
   const claimed = all.filter(({ spec }) => spec.claimRef !== undefined);
   const earlier = earlierChoice(claim, claimed, pending);
-  if (earlier?.type === 'bind') return { claim, volumes: [offer(earlier.volume)], rejectNew: () => noVolume };
-  const rejectNew = provisioningOf(claim, caches);
+  if (earlier?.type === 'bind') return { claim, volumes: [offer(earlier.volume)], spaceOn: () => noVolume };
+  const spaceOn = provisioningOf(claim, caches);
   if (earlier) {
     return {
       claim,
       volumes: [],
-      rejectNew: (node) => (node.metadata.name === earlier.node ? rejectNew(node) : noVolume),
+      spaceOn: (node) => (node.metadata.name === earlier.node ? spaceOn(node) : noVolume),
     };
   }
   const taken = new Set(chosenVolumes(pending));
@@ -138,17 +146,14 @@ function offersFor(claim: PersistentVolumeClaim, pending: readonly VolumeChoice[
     .filter((volume) => matchingVolume(claim, [volume]))
     .sort((a, b) => bytesIn(a.spec.capacity) - bytesIn(b.spec.capacity))
     .map(offer);
-  return { claim, volumes, rejectNew };
+  return { claim, volumes, spaceOn };
 }
 
-function provisioningOf(claim: PersistentVolumeClaim, caches: Caches): Offers['rejectNew'] {
+function provisioningOf(claim: PersistentVolumeClaim, caches: Caches): Offers['spaceOn'] {
   const storageClass = caches.cache(storageClasses).get(storageClassNameOf(claim));
   if (!storageClass) return () => noVolume;
-  const hasSpace = spaceFor(claim, storageClass, caches);
-  return (node) => {
-    if (!canProvision(storageClass, node)) return noVolume;
-    return hasSpace(node) ? undefined : noSpace;
-  };
+  const spaceOn = spaceFor(claim, storageClass, caches);
+  return (node) => (canProvision(storageClass, node) ? spaceOn(node) : noVolume);
 }
 
 /**
@@ -167,8 +172,8 @@ function earlierChoice(
   return pending.find((one) => one.claim.metadata.uid === claim.metadata.uid && keyOf(one.claim) === keyOf(claim));
 }
 
-const bytesIn = (resources: ResourceList | undefined): number => quantityUnits(resources?.['storage'] ?? '0');
-const requestedBytes = ({ spec }: PersistentVolumeClaim): number => bytesIn(spec.resources?.requests);
+export const bytesIn = (resources: ResourceList | undefined): number => quantityUnits(resources?.['storage'] ?? '0');
+export const requestedBytes = ({ spec }: PersistentVolumeClaim): number => bytesIn(spec.resources?.requests);
 
 export const hasProvisioner = ({ provisioner }: StorageClass): boolean =>
   provisioner !== '' && provisioner !== 'kubernetes.io/no-provisioner';
@@ -183,22 +188,25 @@ function canProvision(storageClass: StorageClass, { metadata }: Node): boolean {
 }
 
 /**
- * Returns a predicate for the nodes that have enough storage capacity for the PVC. If the CSI driver does not publish
+ * Returns a function that finds enough storage capacity for the PVC on a node. If the CSI driver does not publish
  * its capacity, every node passes.
  */
 function spaceFor(
   claim: PersistentVolumeClaim,
   { metadata, provisioner }: StorageClass,
   { cache }: Caches,
-): NodeMatcher {
-  if (cache(csiDrivers).get(provisioner)?.spec.storageCapacity !== true) return () => true;
+): Offers['spaceOn'] {
+  if (cache(csiDrivers).get(provisioner)?.spec.storageCapacity !== true) return () => ({});
   const wanted = requestedBytes(claim);
-  const topologies = cache(csiStorageCapacities)
+  const spaces = cache(csiStorageCapacities)
     .list()
     .filter(({ storageClassName, capacity, maximumVolumeSize }) => {
       const largest = maximumVolumeSize ?? capacity;
       return storageClassName === metadata.name && largest !== undefined && quantityUnits(largest) >= wanted;
     })
-    .map(({ nodeTopology }) => compileLabelSelector(nodeTopology));
-  return (node) => topologies.some((topology) => matchesLabels(topology, node.metadata.labels));
+    .map(({ nodeTopology, capacity }) => ({
+      topology: compileLabelSelector(nodeTopology),
+      capacity: capacity === undefined ? undefined : quantityUnits(capacity),
+    }));
+  return (node) => spaces.find(({ topology }) => matchesLabels(topology, node.metadata.labels)) ?? noSpace;
 }

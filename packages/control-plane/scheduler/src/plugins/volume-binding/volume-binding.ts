@@ -19,12 +19,16 @@ import { OperatingError, sleep } from '@flotilla/base';
 import type { Placement, Plugin, PluginContext } from '../../framework/plugin.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
 import { listPodClaims } from '../../volumes/pod-claims.ts';
+import type { ShapePoint } from '../node-resources/scoring-strategy.ts';
+import { capacityScore, defaultShape } from './capacity-score.ts';
 import { type ClaimState, computeClaimState } from './claim-state.ts';
 import { type VolumeChoice, type VolumeChooser, isVolumeReachable, volumeChooser } from './node-volumes.ts';
 
 export interface VolumeBindingArgs {
   /** Seconds to wait for a pod's volumes to be bound before the pod is scheduled again. Default: 600. */
   readonly bindTimeoutSeconds?: number | undefined;
+  /** Maps the utilization of a node's storage to its score. */
+  readonly shape?: readonly ShapePoint[] | undefined;
 }
 
 type Ready = Extract<ClaimState, { readonly outcome: 'ready' }>;
@@ -33,8 +37,8 @@ const pollMs = 100;
 
 export function volumeBinding(
   context: PluginContext,
-  { bindTimeoutSeconds = 600 }: VolumeBindingArgs = {},
-): Plugin<VolumeChooser> {
+  { bindTimeoutSeconds = 600, shape = defaultShape }: VolumeBindingArgs = {},
+): Plugin<VolumeChooser, VolumeChooser> {
   const { cache, clock } = context;
   /**
    * Maps a pod's UID to the volume choices for its PVCs. The chosen volumes are unavailable to other pods until the
@@ -73,6 +77,15 @@ export function volumeBinding(
     filter(_pod, nodes, row, choose) {
       const found = choose(nodes.node(row));
       return 'reasons' in found ? found : undefined;
+    },
+    preScore(pod) {
+      const state = listPodClaims(pod).length === 0 ? undefined : computeClaimState(pod, context);
+      if (state?.outcome !== 'ready' || state.waiting.length === 0) return { outcome: 'skip' };
+      return { outcome: 'score', state: chooserFor(state) };
+    },
+    score(_pod, nodes, row, choose) {
+      const found = choose(nodes.node(row));
+      return 'reasons' in found ? 0 : capacityScore(found, shape);
     },
     reserve({ pod, node }) {
       const row = listPodClaims(pod).length === 0 ? undefined : table?.rowOf(node);
