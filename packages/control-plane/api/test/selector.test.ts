@@ -7,6 +7,7 @@ import {
   parseLabelSelector,
   pods,
   configMaps,
+  resourceSlices,
   compileLabelSelector,
   type LabelSelector,
   type Pod,
@@ -157,3 +158,11 @@ void t.test(
     t.end();
   },
 );
+
+t.test("a DRA driver can select its ResourceSlices by their pool's name", (t) => {
+  const slice = { metadata: { name: 'a' }, spec: { driver: 'gpu', pool: { name: 'rack-1' } } };
+  const selects = (text: string): boolean =>
+    matchesFields(parseFieldSelector(text, resourceSlices), resourceSlices.resource, slice as never);
+  t.strictSame(['spec.driver=gpu,spec.pool.name=rack-1', 'spec.pool.name=rack-2'].map(selects), [true, false]);
+  t.end();
+});

@@ -214,6 +214,7 @@ export const resourceSlices = defineKind<v1.ResourceSlice>({
   fieldSelectors: {
     'spec.nodeName': ({ spec }) => spec.nodeName ?? '',
     'spec.driver': ({ spec }) => spec.driver,
+    'spec.pool.name': ({ spec }) => spec.pool.name,
   },
   columns: [
     nameColumn,
