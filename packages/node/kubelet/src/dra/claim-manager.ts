@@ -135,7 +135,12 @@ export class ClaimManager {
     return (container.resources?.claims ?? []).flatMap(({ name, request }) => {
       const claimName = resolveClaimName(pod, name);
       const devices = (claimName !== undefined && this.#devicesOf(pod, { claimName, request })) || [];
-      const byId = new Map(devices.map((one) => [one.cdiDevices[0] ?? `${one.driver}/${one.pool}/${one.name}`, one]));
+      // IDs must be unique. As in Kubernetes, the first of the devices that share an ID stands for them.
+      const byId = new Map<string, PreparedDevice>();
+      for (const device of devices) {
+        const id = device.cdiDevices[0] ?? `${device.driver}/${device.pool}/${device.name}`;
+        if (!byId.has(id)) byId.set(id, device);
+      }
       const resources = [...byId].map(([resourceID, device]) => ({ resourceID, ...this.#drivers.healthOf(device) }));
       return resources.length === 0 ? [] : [{ name: `claim:${name}${request ? `/${request}` : ''}`, resources }];
     });
