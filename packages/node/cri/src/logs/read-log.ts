@@ -108,11 +108,14 @@ async function* readParts(source: LogSource, { follow, tailLines }: LogRequest):
     // can delete them.
     if (follow) changes = watchLog(source, () => cursor.openNewFiles());
     let mayGrow = follow;
-    while (!source.signal.aborted) {
+    // A container may write more after the tail has been found.
+    let remaining = follow ? Infinity : (tailLines ?? Infinity);
+    while (!source.signal.aborted && remaining > 0) {
       if (follow) cursor.openNewFiles();
       const part = await cursor.read();
       if (part) {
-        yield part;
+        yield 'lines' in part && part.lines.length > remaining ? { lines: part.lines.slice(0, remaining) } : part;
+        if ('lines' in part) remaining -= part.lines.length;
         continue;
       }
       if (!mayGrow) return;

@@ -389,3 +389,17 @@ t.test('readLog with follow polls twice a second if the log directory cannot be 
   await clock.advance(500);
   t.equal(await last, 'the end');
 });
+
+t.test('the tail of a log that grows while it is read has no more lines than were asked for', async (t) => {
+  const { write, source } = bench(t);
+  write('one\ntwo\n');
+  let text = '';
+  for await (const chunk of readLog(
+    source(() => true),
+    { ...everything, tailLines: 1 },
+  )) {
+    if (text === '') write('three\n');
+    text += chunk.toString();
+  }
+  t.equal(text, 'two\n');
+});
