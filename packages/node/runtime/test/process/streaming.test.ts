@@ -181,13 +181,13 @@ t.test(
 t.test(
   "without stdinOnce, the end of a client's input ends its session, and leaves the container's stdin open",
   async (t) => {
-    const { streaming, start, clock } = await openStreaming(t);
+    const { streaming, start, manual } = await openStreaming(t);
     const id = await start('exec cat', { stdin: true, log_path: '0.log' });
     for (const line of ['one\n', 'two\n']) {
       const client = await streaming().attach({ container_id: id, stdin: true });
       client.stdin?.end(line);
-      t.equal(String((await once(client.stdout, 'data'))[0]), line);
-      await clock.advance(1000);
+      t.equal(await nextChunk(client.stdout), line);
+      await manual.advance(1000);
       t.equal(await client.ended, 0);
     }
   },
