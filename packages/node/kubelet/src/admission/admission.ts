@@ -9,7 +9,6 @@ import {
   podResources,
   requiredNodeMatcher,
   fitRejection,
-  findResourceShortage,
   tolerates,
   type Node,
   type Pod,
@@ -24,6 +23,7 @@ import { podIdentityOf } from '../pod/pod-identity.ts';
 import { isStatic } from '../pod/pod-source.ts';
 import { sharedLimits } from '../pod/pod-limits.ts';
 import { findForbiddenSysctl } from '../container/config/sysctls.ts';
+import { type Allocations, createAllocations } from './allocations.ts';
 import type { PodFailure } from '../pod/pod-events.ts';
 
 export interface PodAdmission {
@@ -33,7 +33,7 @@ export interface PodAdmission {
    */
   admit(pod: Pod, signal: AbortSignal): Promise<PodFailure | undefined>;
   /**
-   * Checks whether a running pod's resize fits on the node. If not, it returns the reason: `Infeasible` if the resize
+   * Reserves the resources of a running pod's resize. If they don't fit on the node, it returns the reason: `Infeasible` if the resize
    * can never fit, or `Deferred` if it does not fit now.
    */
   admitResize(pod: Pod): PodFailure | undefined;
@@ -61,6 +61,7 @@ export function createPodAdmission(options: PodAdmissionOptions): PodAdmission {
    * time.
    */
   let admitted: ReadonlySet<string> = new Set();
+  const allocations = createAllocations();
   const holdsResources = (pod: Pod): boolean =>
     (wasAdmitted(pod) || admitted.has(podIdentityOf(pod).uid)) && !isFinished(pod);
   const othersOf = (pod: Pod): readonly Pod[] =>
@@ -79,12 +80,17 @@ export function createPodAdmission(options: PodAdmissionOptions): PodAdmission {
         options.pressureRejectionOf(pod) ??
         sysctlRejectionOf(pod, options) ??
         mismatch ??
-        fitRejectionOf({ pod, others, allocatable: available });
+        fitRejectionOf({ pod, others: others.map(allocations.granted), allocatable: available });
+      if (!rejection) allocations.grant(allocations.granted(pod), options.pods());
       const holders = rejection || isStatic(pod) ? others : [...others, pod];
       admitted = new Set(holders.map((one) => podIdentityOf(one).uid));
       return rejection;
     },
-    admitResize: (pod) => resizeRejectionOf({ pod, others: othersOf(pod), allocatable }, options),
+    admitResize(pod) {
+      const rejection = resizeRejectionOf({ pod, others: othersOf(pod), allocatable }, { ...options, allocations });
+      if (!rejection) allocations.grant(pod, options.pods());
+      return rejection;
+    },
   };
 }
 
@@ -173,13 +179,16 @@ function fitRejectionOf(question: FitCheck): PodFailure | undefined {
   return wasAdmitted(question.pod) ? undefined : fitRejection(question);
 }
 
-function resizeRejectionOf(question: FitCheck, { podLimits = [] }: PodAdmissionOptions): PodFailure | undefined {
+function resizeRejectionOf(
+  question: FitCheck,
+  { podLimits = [], allocations }: PodAdmissionOptions & { readonly allocations: Allocations },
+): PodFailure | undefined {
   const shared = sharedLimits(question.pod).find((name) => !podLimits.includes(name));
   if (shared !== undefined)
     return {
       reason: 'Infeasible',
       message: `Containers can't share a pod-level ${shared} limit on a node without cgroups`,
     };
-  const shortage = findResourceShortage('cpu', question) ?? findResourceShortage('memory', question);
+  const shortage = allocations.findResizeShortage(question);
   return shortage && { reason: shortage.isTooLarge ? 'Infeasible' : 'Deferred', message: shortage.rejection.message };
 }

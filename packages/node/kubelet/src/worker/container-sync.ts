@@ -167,7 +167,8 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
       for (const one of await resizer.run(pod, view)) replace(pod, { view: one, why: 'Resize' }, address);
       const blocked = await start(pod, admit(pod, plan), view);
       if (blocked) options.counters?.countFailure(pod);
-      return { resyncMs: Math.min(blocked ? retryMs : Infinity, ...plan.waits.values()) };
+      const isResizeDeferred = resizer.conditionOf(pod, view)?.reason === 'Deferred';
+      return { resyncMs: Math.min(blocked || isResizeDeferred ? retryMs : Infinity, ...plan.waits.values()) };
     },
     waitingOf: (name) => waiting.get(name),
     isReplaced,

@@ -31,7 +31,7 @@ import { withPodLimits } from '../pod/pod-limits.ts';
 import { exceededLimit, truncatePod } from '../pod/pod-size.ts';
 import { isStatic } from '../pod/pod-source.ts';
 import { findContainer, graceSecondsOf } from '../pod/pod-spec.ts';
-import { readPodView, type PodView } from '../pod/pod-view.ts';
+import { containerAttempts, readPodView, type PodView } from '../pod/pod-view.ts';
 import type { ProbeCount, ProbeListener, Prober } from '../probe/prober.ts';
 import type { KubeletMetrics } from '../stats/own-metrics.ts';
 import type { PodProgress } from '../status/pod-status.ts';
@@ -101,6 +101,8 @@ const forceDeletedGraceSeconds = 1;
 const relistMs = 60_000;
 /** A pod that terminates within this time reports only its final status. */
 const quickTerminationMs = 1_000;
+/** As in Kubernetes, the status skips the gap between a container and its successor with a new image, unless it is longer. */
+const quickReplacementMs = 3_000;
 const unmountRetryMs = 5_000;
 /** How long the removal of a deleted pod waits for its final status to be written. */
 const finalStatusTimeoutMs = 10_000;
@@ -302,15 +304,30 @@ export class PodWorker {
     await this.#parts.pause.sync(this.#pod, view);
     // Report the status before the sync, because an image pull may take minutes and the user should see the pod's state
     // meanwhile.
-    if (this.#options.pullsImages) this.#report(view);
-    const outcome = await this.#parts.sync.run(this.#pod, view);
+    const replacing = this.#awaitingNewImage(view);
+    const late =
+      replacing.length > 0 ? this.#options.clock.after(quickReplacementMs, () => this.#report(view)) : undefined;
+    if (this.#options.pullsImages && !late) this.#report(view);
+    const run = async () => this.#parts.sync.run(this.#pod, view);
+    const outcome = await run().finally(() => late?.cancel());
     if (outcome === 'finished') {
       this.#beginTermination(undefined);
       return 0;
     }
-    this.#report(await this.#view());
+    const after = await this.#view();
+    // The exit of a container that is being replaced wakes the worker, and the next sync reports it.
+    if (this.#awaitingNewImage(after).every((id) => replacing.includes(id))) this.#report(after);
     await this.#options.cleanup.removeDeadContainers(this.#pod);
     return Math.min(relistMs, untilDeadlineMs, outcome.resyncMs, await this.#refreshVolumes());
+  }
+
+  /** Returns the IDs of the containers that were stopped because their image has changed, and have no successor yet. */
+  #awaitingNewImage(view: PodView): readonly string[] {
+    return this.#pod.spec.containers.flatMap(({ name, image }) => {
+      const [latest] = containerAttempts(view, name);
+      const isOutdated = latest?.state === 'CONTAINER_EXITED' && latest.createdFrom?.image !== image;
+      return isOutdated && this.#parts.sync.isReplaced(latest.id) ? [latest.id] : [];
+    });
   }
 
   /**

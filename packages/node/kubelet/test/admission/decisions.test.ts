@@ -89,6 +89,22 @@ t.test('admission needs the API server only for what the kubelet does not know i
   ]);
 });
 
+t.test('a deferred resize holds nothing, and freed resources go to the resize with the highest priority', async (t) => {
+  const f = new Fixture(t);
+  const sized = (name: string, cpu: string, priority = 0) =>
+    podWith({ name, priority, ...requesting({ cpu }), ...started });
+  let pods = [sized('low', '100m'), sized('high', '100m', 1), sized('large', '1500m')];
+  const admission = openAdmission(f, { pods: () => pods });
+  for (const pod of pods) await admission.admit(pod, f.signal);
+  const resizes = [sized('low', '1500m'), sized('high', '1500m', 1)];
+  const reasons = () => resizes.map((pod) => admission.admitResize(pod)?.reason);
+  pods = [...resizes, sized('large', '1500m')];
+  t.strictSame(reasons(), ['Deferred', 'Deferred']);
+  t.equal(await admission.admit(podWith({ name: 'new', ...requesting({ cpu: '300m' }) }), f.signal), undefined);
+  pods = resizes;
+  t.strictSame(reasons(), ['Deferred', undefined]);
+});
+
 t.test('admitted pods hold their resources against new pods and resizes', async (t) => {
   const f = new Fixture(t);
   const pods = [podWith({ name: 'done', ...requesting({ cpu: '2' }), status: { ...started.status, phase: 'Failed' } })];

@@ -85,7 +85,7 @@ async function startWorker(f: Fixture, sketch: PodSketch = {}, options: Sketch<P
       areFilesMissing: () => state.areFilesMissing,
       close: f.spy('close volumes'),
     },
-    sync: { run: () => f.spy('sync', () => ({ resyncMs: Infinity }))() },
+    sync: { isReplaced: () => true, run: () => f.spy('sync', () => ({ resyncMs: Infinity }))() },
     pause: { sync: () => undefined, affects: () => false },
     statusOf: ({ terminating, failure }) => ({ phase: terminating ? 'Failed' : 'Running', reason: failure?.reason }),
   });
@@ -125,6 +125,17 @@ const deletion = call(
   { namespace: 'shop', name: 'web' },
   { gracePeriodSeconds: 0, preconditions: { uid: 'web-uid' } },
 );
+
+t.test('the gap before a container with a new image is reported only if it lasts', async (t) => {
+  const f = new Fixture(t);
+  f.holdNext('sync', 10_000);
+  await startWorker(f, {}, { pullsImages: true, runtime: runtimeOf(f, viewOf(exited('main', 143))) });
+  await f.clock.advance(2900);
+  t.strictSame(f.takeCallNames('report'), []);
+  await f.clock.advance(100);
+  t.strictSame(f.takeCallNames('report'), ['report']);
+  await f.clock.advance(7000);
+});
 
 t.test('a worker syncs every minute and when files are missing, and reports the status around a pull', async (t) => {
   const f = new Fixture(t);
@@ -336,7 +347,10 @@ function openSync(f: Fixture, failure?: FatalProbe) {
   const sync = createContainerSync(
     fake({
       stops: { isStopping: (id) => id === 'stopping', stop: f.spy('stop') },
-      resizer: { run: (_, { containers }) => containers.filter(({ id }) => id === 'resized') },
+      resizer: {
+        conditionOf: () => undefined,
+        run: (_, { containers }) => containers.filter(({ id }) => id === 'resized'),
+      },
       fieldChecks: {
         ...f.spies('warnAboutIgnored'),
         rejectionOf: (_, { image }) => image === 'refused' && { reason: 'FieldsRefused' },
