@@ -38,18 +38,11 @@ events {}
 http { access_log /dev/stdout; server { listen 80; root /usr/share/nginx/html; } }
 `;
 
-/**
- * Adds the commands that Alpine has and Debian lacks. bash is the shell, because Debian's BusyBox shell prefers its own
- * `nc` and `env` to those on the PATH.
- */
+/** Adds the commands that Alpine has and Debian lacks, and makes BusyBox the shell. */
 function alpineCommands(debianRoot: string, applets: readonly string[]): Promise<Blob> {
   const isMissing = (name: string) =>
     !['bin', 'sbin'].some((folder) => readdirSync(join(debianRoot, 'usr', folder)).includes(name));
-  return layer(
-    program('usr/bin/busybox', '/usr/bin/busybox'),
-    link('usr/bin/sh', 'bash'),
-    ...['sysctl', ...applets.filter(isMissing)].map((name) => link(`usr/bin/${name}`, 'busybox')),
-  );
+  return layer(...['sh', 'sysctl', ...applets.filter(isMissing)].map((name) => link(`usr/bin/${name}`, 'busybox')));
 }
 
 function busyboxRoot(applets: readonly string[]): Promise<Blob> {
