@@ -1,7 +1,34 @@
 # What Flotilla's components need on kube-apiserver, beyond the roles of the components that they replace.
-# The scheduler needs nothing more, nor do the controllers with --use-service-account-credentials, or the DNS server with CoreDNS'
-# ServiceAccount. See docs/guides/migrate.md.
+# The controllers need --use-service-account-credentials, and the DNS server CoreDNS' ServiceAccount. See
+# docs/guides/migrate.md.
 
+# kube-scheduler may read these kinds only if their feature gates are on. Flotilla's scheduler always asks for them.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: { name: 'flotilla:kube-scheduler' }
+rules:
+  - { verbs: [list, watch], apiGroups: [resource.k8s.io], resources: [devicetaintrules] }
+  - { verbs: [list, watch], apiGroups: [scheduling.k8s.io], resources: [podgroups] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: { name: 'flotilla:kube-scheduler' }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: 'flotilla:kube-scheduler' }
+subjects: [{ apiGroup: rbac.authorization.k8s.io, kind: User, name: 'system:kube-scheduler' }]
+---
+# Before Kubernetes 1.37, the controller that protects claims may not set their condition Unused.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: { name: 'flotilla:unused-claims' }
+rules:
+  - { verbs: [update], apiGroups: [''], resources: [persistentvolumeclaims/status] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: { name: 'flotilla:unused-claims' }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: 'flotilla:unused-claims' }
+subjects: [{ kind: ServiceAccount, namespace: kube-system, name: pvc-protection-controller }]
+---
 # The proxy also enforces NetworkPolicies.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

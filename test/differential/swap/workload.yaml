@@ -118,6 +118,8 @@ kind: StatefulSet
 metadata: { name: db, namespace: shop }
 spec:
   serviceName: db
+  # Without a type, the strategy gets a maxUnavailable on Kubernetes 1.37, but none on older releases.
+  updateStrategy: { type: RollingUpdate }
   selector: { matchLabels: { app: db } }
   template:
     metadata: { labels: { app: db } }
