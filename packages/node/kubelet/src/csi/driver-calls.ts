@@ -4,7 +4,7 @@ import type { ApiClient } from '@flotilla/api-client';
 import { clampInteger } from '@flotilla/wire';
 import { csi } from '@flotilla/wire/csi';
 import { readConfigObject } from '../pod/config-objects.ts';
-import type { PodTokens } from '../volume/service-account-tokens.ts';
+import type { PodTokens } from '../volume/projected/service-account-tokens.ts';
 import type { DriverClient } from './driver-client.ts';
 import { type VolumeSpec, buildVolumeCapability, podInfoVolumeContext } from './volume-spec.ts';
 

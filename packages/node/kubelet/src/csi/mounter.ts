@@ -11,7 +11,7 @@ import { OperatingError, errorCodeOf } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import { giveToGroup } from '../volume/ownership.ts';
-import type { PodTokens } from '../volume/service-account-tokens.ts';
+import type { PodTokens } from '../volume/projected/service-account-tokens.ts';
 import type { Attachments } from './attachments.ts';
 import { type VolumeCall, groupForDriver, publishVolume, stageVolume } from './driver-calls.ts';
 import { isUncertain } from './driver-client.ts';

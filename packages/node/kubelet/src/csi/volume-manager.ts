@@ -20,7 +20,7 @@ import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import { readClaim } from '../volume/claims.ts';
 import type { CsiVolume, CsiVolumes } from '../volume/csi-volumes.ts';
-import { type PodTokens, createPodTokens } from '../volume/service-account-tokens.ts';
+import { type PodTokens, createPodTokens } from '../volume/projected/service-account-tokens.ts';
 import { createAttachments } from './attachments.ts';
 import { type VolumeCall, readVolumeStats, publishVolume } from './driver-calls.ts';
 import { claimCapacityOf, expandIfPending } from './expansion.ts';

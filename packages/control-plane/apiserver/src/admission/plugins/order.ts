@@ -25,7 +25,7 @@ import { ingressRestriction } from './ingress-restriction.ts';
 import { limitRanger } from './limit-ranger.ts';
 import { namespaceLifecycle } from './namespace-lifecycle.ts';
 import { nodeIsolation } from './node-isolation.ts';
-import { nodeRestriction } from './node-restriction.ts';
+import { nodeRestriction } from './node-restriction/node-restriction.ts';
 import { ownerReferencesPermissionEnforcement } from './owner-references-permission-enforcement.ts';
 import { parameterRights } from './parameter-rights.ts';
 import { persistentVolumeClaimResize } from './persistent-volume-claim-resize.ts';

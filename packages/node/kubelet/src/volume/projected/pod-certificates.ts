@@ -4,9 +4,9 @@
  */
 import { type Pod, type VolumeProjection, nodes, podCertificateRequests, serviceAccounts } from '@flotilla/api';
 import { OperatingError, createBackoff, createTaskGroup, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
-import { podIdentityOf } from '../pod/pod-identity.ts';
+import { podIdentityOf } from '../../pod/pod-identity.ts';
 import type { PodTokensOptions } from './service-account-tokens.ts';
-import { makeStubRequest } from './stub-request.ts';
+import { makeStubRequest } from '../stub-request.ts';
 import { pemCertificates } from './trust-bundles.ts';
 
 type Projection = NonNullable<VolumeProjection['podCertificate']>;

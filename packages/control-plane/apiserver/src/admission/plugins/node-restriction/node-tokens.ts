@@ -11,7 +11,7 @@ import {
   persistentVolumes,
   pods,
 } from '@flotilla/api';
-import type { AdmissionAttributes, Allows, ClusterReader } from '../plugin.ts';
+import type { AdmissionAttributes, Allows, ClusterReader } from '../../plugin.ts';
 
 type Volume = NonNullable<Pod['spec']['volumes']>[number];
 

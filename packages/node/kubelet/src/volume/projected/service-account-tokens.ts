@@ -6,7 +6,7 @@
 import { serviceAccounts, type KubeObject, type Pod, type ServiceAccountTokenProjection } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { type Clock, type Logger, type Randomness, OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
-import { podIdentityOf } from '../pod/pod-identity.ts';
+import { podIdentityOf } from '../../pod/pod-identity.ts';
 
 export interface PodTokens {
   /**

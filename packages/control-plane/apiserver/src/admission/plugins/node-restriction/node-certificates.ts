@@ -3,7 +3,7 @@
  * be those of a pod on the kubelet's node, and the pod must mount a certificate of that signer.
  */
 import { type PodCertificateRequest, mirrorPodAnnotation, nodes, pods, serviceAccounts } from '@flotilla/api';
-import type { AdmissionAttributes, Allows, ClusterReader } from '../plugin.ts';
+import type { AdmissionAttributes, Allows, ClusterReader } from '../../plugin.ts';
 
 const quoted = (text = ''): string => JSON.stringify(text);
 

@@ -5,7 +5,7 @@
 import { configMaps, secrets, type KubeObject } from '@flotilla/api';
 import { createInformer, type ApiClient, type Informer } from '@flotilla/api-client';
 import { createTaskGroup, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
-import type { ConfigObjectKey } from '../pod/config-objects.ts';
+import type { ConfigObjectKey } from '../../pod/config-objects.ts';
 
 export interface ConfigWatches {
   /**
