@@ -5,6 +5,7 @@
  * Each allocation is written to the checkpoint before any container uses it, so a restarted kubelet never allocates a
  * device twice. A container waits while its devices are unavailable.
  */
+import { existsSync, mkdirSync } from 'node:fs';
 import {
   type Container,
   type Pod,
@@ -113,6 +114,7 @@ export function createDeviceManager(options: DeviceManagerOptions): DeviceManage
     for (const { resource, ids, needsPreStart } of own)
       if (needsPreStart) await requirePlugin(plugins, resource).preStart(ids, signal);
     const edits = mergeEdits([...own.map((one) => one.edits), { ...noEdits, cdiDevices }]);
+    createMountSources(edits);
     return options.injectsCdiDevices ? edits : resolveOnNode(edits, options.nodeDirectories);
   };
 
@@ -188,6 +190,11 @@ function confirmAfterBoot(plugins: PluginRegistry, allocation: Allocation): Allo
   if (missing.length === 0) return { ...allocation, bootId: readBootId() };
   const message = `the plugin of ${resource} has not reported these devices as healthy since the boot: ${missing.join(', ')}`;
   throw new OperatingError('DEVICES_UNAVAILABLE', message);
+}
+
+/** Creates the missing source of each mount as a directory. containerd does so, and plugins rely on it. */
+function createMountSources({ mounts }: ContainerEdits): void {
+  for (const { host_path: path } of mounts) if (!existsSync(path)) mkdirSync(path, { recursive: true, mode: 0o755 });
 }
 
 function requirePlugin(plugins: PluginRegistry, resource: string): DevicePlugin {

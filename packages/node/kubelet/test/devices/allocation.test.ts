@@ -28,10 +28,10 @@ async function openDevices(f: Fixture) {
   });
   f.write('p/unrelated');
   await devices.listen();
-  const paths = { container_path: '/in', host_path: '/out' };
+  const paths = { container_path: '/in', host_path: f.path('out') };
   const plugin = createTestPlugin(fake({ teardown: () => undefined }), f.path('p'), (ids) => ({
     envs: { IDS: ids },
-    mounts: [{ ...paths, read_only: true }, { host_path: '/rw' }],
+    mounts: [{ ...paths, read_only: true }, { host_path: f.path('p/unrelated') }],
     devices: [{ ...paths, permissions: 'r' }],
     annotations: { a: 'b' },
     cdi_devices: [{ name: 'x/y=0' }],
@@ -45,6 +45,15 @@ async function openDevices(f: Fixture) {
   return { devices, plugin, checkpointFile, untilHealthy, prepare };
 }
 
+t.test("the missing source of a plugin's mount is created as a directory, as containerd creates it", async (t) => {
+  const f = new Fixture(t);
+  const { plugin, untilHealthy, prepare } = await openDevices(f);
+  await plugin.register();
+  await untilHealthy('5');
+  await prepare(['a', '1']);
+  t.ok(existsSync(f.path('out/.')));
+});
+
 t.test('a container gets what its plugin allocates, and no device goes to two pods', async (t) => {
   const f = new Fixture(t);
   const { devices, plugin, checkpointFile, untilHealthy, prepare } = await openDevices(f);
@@ -55,10 +64,10 @@ t.test('a container gets what its plugin allocates, and no device goes to two po
   const edits = {
     variables: { IDS: 'de' },
     mounts: [
-      { container_path: '/in', host_path: '/out', readonly: true },
-      { host_path: '/rw', readonly: false },
+      { container_path: '/in', host_path: f.path('out'), readonly: true },
+      { host_path: f.path('p/unrelated'), readonly: false },
     ],
-    devices: [{ container_path: '/in', host_path: '/out', permissions: 'r' }],
+    devices: [{ container_path: '/in', host_path: f.path('out'), permissions: 'r' }],
     annotations: { a: 'b' },
     cdiDevices: ['x/y=0'],
   };
