@@ -110,8 +110,7 @@ async function wipeLater(
   while (!signal.aborted) {
     try {
       const { items } = await slices.list({ fieldSelector, signal });
-      for (const { metadata } of items)
-        await unlessNotFound(slices.delete({ name: metadata.name }, {}, { signal }));
+      for (const { metadata } of items) await unlessNotFound(slices.delete({ name: metadata.name }, {}, { signal }));
       if (!isRegistered()) checkpoint.update({ drivers: checkpoint.state.drivers.filter((one) => one !== driver) });
       return logger.info('wiped the ResourceSlices of an absent DRA driver', { driver });
     } catch (error) {

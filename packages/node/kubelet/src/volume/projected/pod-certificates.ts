@@ -6,7 +6,7 @@ import { type Pod, type VolumeProjection, nodes, podCertificateRequests, service
 import { OperatingError, createBackoff, createTaskGroup, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
 import { podIdentityOf } from '../../pod/pod-identity.ts';
 import type { PodTokensOptions } from './service-account-tokens.ts';
-import { makeStubRequest } from '../stub-request.ts';
+import { makeStubRequest } from './stub-request.ts';
 import { pemCertificates } from './trust-bundles.ts';
 
 type Projection = NonNullable<VolumeProjection['podCertificate']>;
