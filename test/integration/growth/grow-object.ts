@@ -231,6 +231,9 @@ export function admitObject(kind: Kind, sent: KubeObject): Admitted {
   const last = hasStatus
     ? resource.strategy.prepareForStatusUpdate(reported, stored, identity.creationTimestamp)
     : stored;
-  const all = [...errors, ...(hasStatus ? resource.validateStatusUpdate(last, stored) : [])];
+  const all = [
+    ...errors,
+    ...(hasStatus ? resource.validateStatusUpdate(last, stored, identity.creationTimestamp) : []),
+  ];
   return { object: kind.fromStored(last), errors: all.map(({ field, message }) => `${field}: ${message}`) };
 }

@@ -29,7 +29,7 @@ export { createRestartBackoff, type RestartBackoff } from './worker/restart-back
 export { runProbeAction } from './probe/check.ts';
 export { type ContainerHealth, createProber } from './probe/prober.ts';
 export { writeFilesAtOnce } from './volume/atomic-files.ts';
-export type { VolumeFiles } from './volume/projected/projection.ts';
+export type { VolumeFiles } from './volume/projection.ts';
 export { CpuRates, type CpuRate, type CpuReading } from './stats/cpu-rate.ts';
 export { awaitPodCidr } from './node/pod-cidr.ts';
 export { keepNodeLease } from './node/node-lease.ts';

@@ -7,6 +7,7 @@ import { createMemoryServer } from '@flotilla/api-client';
 import { createManualClock } from '@flotilla/base';
 import { startSimulatedNodes } from '@flotilla/simulated-nodes';
 import t from 'tap';
+import { readSliceTemplates } from '../dist/devices.js';
 
 t.test(
   'simulated nodes register, renew their Leases, and start and finish pods according to kwok annotations',
@@ -158,4 +159,18 @@ t.test('each simulated node publishes its own copy of the devices, and racks sta
       spec: { ...devices[0], nodeName: name, pool: { name, resourceSliceCount: 1 } },
     })),
   );
+});
+
+t.test('a file of devices may be a List that kubectl has saved, and any other kind is refused', async (t) => {
+  const spec = { driver: 'gpu.example.com', devices: [{ name: 'gpu-0' }] };
+  const ofOneNode = { ...spec, nodeName: 'real', pool: { name: 'real', generation: 1, resourceSliceCount: 1 } };
+  const slice = { apiVersion: 'resource.k8s.io/v1', kind: 'ResourceSlice', metadata: { name: 'a' }, spec: ofOneNode };
+  const directory = t.testdir({
+    list: `\uFEFF${JSON.stringify({ apiVersion: 'v1', kind: 'List', items: [slice] })}\r\n`,
+    pod: JSON.stringify({ apiVersion: 'v1', kind: 'Pod' }),
+    typo: JSON.stringify({ ...slice, spec: { ...spec, device: [] } }),
+  });
+  t.same(await readSliceTemplates(`${directory}/list`), [{ ...spec, sharedCounters: undefined }]);
+  await t.rejects(readSliceTemplates(`${directory}/pod`), /pod: it must have one or more ResourceSlices/);
+  await t.rejects(readSliceTemplates(`${directory}/typo`), /unknown field "spec.device"/);
 });

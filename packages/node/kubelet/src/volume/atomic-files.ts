@@ -27,7 +27,7 @@ import {
 import { dirname, join } from 'node:path';
 import { type Pacer, createPacer, errorCodeOf, systemClock } from '@flotilla/base';
 import { removeTree } from '@flotilla/linux';
-import type { VolumeFiles } from './projected/projection.ts';
+import type { VolumeFiles } from './projection.ts';
 
 export const dataLink = '..data';
 

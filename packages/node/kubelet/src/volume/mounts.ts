@@ -8,7 +8,7 @@ import { isBelow } from '@flotilla/linux';
 import { expandVariables } from '../pod/pod-spec.ts';
 import { execBudget } from '../pod/size-budget.ts';
 import type { VolumePaths } from './pod-volumes.ts';
-import { toProjectedSource } from './projected/projection.ts';
+import { toProjectedSource } from './projection.ts';
 import { insideVolume, prepareSubPath, withResolved } from './sub-path.ts';
 import { volumeHooks } from '../docker/hooks.ts';
 

@@ -4,7 +4,7 @@
  */
 import { findNodeProgram, readScript } from '@flotilla/base/child-process';
 import type { FileOwners } from '@flotilla/cri';
-import type { VolumeFiles } from './projected/projection.ts';
+import type { VolumeFiles } from './projection.ts';
 
 /**
  * The script that applies `fsGroup`. As in Kubernetes, each file keeps its owning user, and the group gets read and

@@ -23,7 +23,7 @@ import type { NodeDirectories } from './node-directories.ts';
 import { giveToGroup, giveToUsers } from './ownership.ts';
 import type { PodCertificates } from './projected/pod-certificates.ts';
 import type { PodDirectories } from './pod-directories.ts';
-import { projectedFiles, projectionBudget, toProjectedSource } from './projected/projection.ts';
+import { projectedFiles, projectionBudget, toProjectedSource } from './projection.ts';
 import { checkMountOptions, releaseExclusiveVolumes, reserveIfExclusive } from './restrictions.ts';
 import type { PodTokens } from './projected/service-account-tokens.ts';
 import type { OpenTrustBundles } from './projected/trust-bundles.ts';

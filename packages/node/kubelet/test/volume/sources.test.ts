@@ -21,7 +21,7 @@ import { mountNfs } from '../../dist/volume/nfs.js';
 import { usualDirectories } from '../../dist/volume/node-directories.js';
 import { openPodDirectories } from '../../dist/volume/pod-directories.js';
 import { createPodVolumes } from '../../dist/volume/pod-volumes.js';
-import { projectedFiles, toProjectedSource } from '../../dist/volume/projected/projection.js';
+import { projectedFiles, toProjectedSource } from '../../dist/volume/projection.js';
 import { createPodTokens } from '../../dist/volume/projected/service-account-tokens.js';
 import { describeUserFiles, mayKeepIds } from '../../dist/volume/user-files.js';
 import { call, checkCases, checkFields, fails, normalEvent, warningEvent } from '../support/expectations.ts';

@@ -21,7 +21,7 @@ import { isNamelessNode, nodeNameOf } from '../../../request/user.ts';
 import type { AdmissionAttributes, AdmissionPlugin, Allows, ClusterReader } from '../../plugin.ts';
 import { podCertificateRejection } from './node-certificates.ts';
 import { tokenRejection } from './node-tokens.ts';
-import { findApiReference } from '../pod-references.ts';
+import { findApiReference } from './pod-references.ts';
 
 /**
  * A rule for the requests of the kubelet on `node`. Returns the reason for rejecting the request, or undefined if it is

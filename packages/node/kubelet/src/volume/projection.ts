@@ -12,11 +12,11 @@ import type {
   VolumeProjection,
 } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
-import type { ConfigObject, ConfigObjectName } from '../../pod/config-objects.ts';
-import { fieldValue, resourceValue, type PodPlacement } from '../../pod/downward-api.ts';
-import { type SizeBudget, sizeBudget } from '../../pod/size-budget.ts';
-import type { PodCredential } from './pod-certificates.ts';
-import { insideVolume } from '../sub-path.ts';
+import type { ConfigObject, ConfigObjectName } from '../pod/config-objects.ts';
+import { fieldValue, resourceValue, type PodPlacement } from '../pod/downward-api.ts';
+import { type SizeBudget, sizeBudget } from '../pod/size-budget.ts';
+import type { PodCredential } from './projected/pod-certificates.ts';
+import { insideVolume } from './sub-path.ts';
 
 export interface VolumeFile {
   readonly bytes: Buffer;
