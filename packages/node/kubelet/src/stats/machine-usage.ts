@@ -10,6 +10,8 @@ export interface MachineUsage {
   readonly cpuNs: bigint;
   /** The machine's total and available memory, in bytes. */
   readonly memory: { readonly capacity: number; readonly available: number };
+  /** The memory in use including caches, and the anonymous part of it, in bytes. Undefined on systems other than Linux. */
+  readonly memoryInUse?: { readonly usageBytes: number; readonly rssBytes: number } | undefined;
   /** The maximum and current number of processes and threads. Undefined on systems other than Linux. */
   readonly processes: { readonly max: number; readonly current: number } | undefined;
 }
@@ -30,8 +32,15 @@ export function machineUsage(): MachineUsage {
   return {
     cpuNs: BigInt(Math.round(busyMs)) * 1_000_000n,
     memory: { capacity: totalmem(), available: freemem() },
+    memoryInUse: process.platform === 'linux' ? memoryInUse() : undefined,
     processes: process.platform === 'linux' ? processCounts() : undefined,
   };
+}
+
+function memoryInUse(): MachineUsage['memoryInUse'] {
+  const text = readFileSync('/proc/meminfo', 'latin1');
+  const bytesOf = (name: string): number => Number(new RegExp(`^${name}: +(\\d+)`, 'm').exec(text)?.[1] ?? 0) * 1024;
+  return { usageBytes: bytesOf('MemTotal') - bytesOf('MemFree'), rssBytes: bytesOf('AnonPages') };
 }
 
 export function diskUsage(path: string): DiskUsage {

@@ -32,7 +32,12 @@ function nodeStats(nodeName: string, { atMs, machine, cpuRate, disk, imageDisk }
     nodeName,
     startTime: timestamp(atMs - uptime() * 1_000),
     cpu: cpuStats({ atMs, cpuNs: machine.cpuNs, cpuRate }),
-    memory: { time, availableBytes: memory.available, workingSetBytes: memory.capacity - memory.available },
+    memory: {
+      time,
+      availableBytes: memory.available,
+      workingSetBytes: memory.capacity - memory.available,
+      ...machine.memoryInUse,
+    },
     fs: fsStats(time, disk),
     ...(imageDisk && { runtime: { imageFs: fsStats(time, imageDisk) } }),
     ...(processes && { rlimit: { time, maxpid: processes.max, curproc: processes.current } }),

@@ -48,6 +48,7 @@ t.test(
     });
     t.match(measured.node, { nodeName: 'node-1', memory: {}, fs: {}, rlimit: {} });
     t.ok(measured.node.memory.workingSetBytes > 0);
+    if (process.platform === 'linux') t.match(measured.node.memory, { usageBytes: Number, rssBytes: Number });
     t.ok(measured.node.fs.capacityBytes >= measured.node.fs.availableBytes);
     const [stats] = measured.pods;
     t.same(stats?.podRef, { name: 'busy', namespace: 'default', uid: pod.metadata.uid });
