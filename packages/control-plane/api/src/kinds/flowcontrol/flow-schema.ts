@@ -147,8 +147,8 @@ function validateSchema(schema: v1.FlowSchema): readonly FieldError[] {
 
 /** Validates the status conditions of a FlowSchema or PriorityLevelConfiguration. */
 export function flowConditionErrors(conditions: readonly v1.FlowSchemaCondition[] | undefined): readonly FieldError[] {
-  const again = findRepeatedIndexes(conditions, ({ type = '' }) => type);
-  return checkEach(conditions, 'status.conditions', ({ type = '' }, path, index) => [
+  const again = findRepeatedIndexes(conditions, ({ type }) => type);
+  return checkEach(conditions, 'status.conditions', ({ type }, path, index) => [
     ...notEmpty(`${path}.type`, type),
     ...(again.has(index) ? [duplicateField(`${path}.type`, type)] : []),
   ]);
