@@ -1,6 +1,7 @@
 /** Runs Kubernetes' own e2e test program, unchanged and without retries, against a new cluster. */
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { removeIfEmpty } from '@flotilla/base';
 import type { Teardown } from '../../../support/cluster.ts';
 import { upstreamProgram } from '../../../support/programs.ts';
 import { type SuiteReport, type TestResult, readResults } from './results.ts';
@@ -17,6 +18,9 @@ export interface RunOptions extends Selection {
   readonly onStarted?: (cluster: JudgedCluster) => void;
 }
 
+/** The sources of the sample device plugin's mounts. The nodes create them, and test hosts share the machine's /tmp. */
+const deviceDirectories = ['/tmp/Dev-1', '/tmp/Dev-2'];
+
 function keepLogs({ host, daemons, logDirectory }: JudgedCluster, directory: string): void {
   for (const [name, daemon] of Object.entries(daemons)) writeFileSync(join(directory, `${name}.log`), daemon.output());
   if (logDirectory !== undefined) cpSync(host.path(logDirectory), join(directory, 'logs'), { recursive: true });
@@ -28,6 +32,7 @@ export async function runOfficialTests(t: Teardown, options: RunOptions): Promis
   const flags = selectionFlags(options);
   mkdirSync(directory, { recursive: true });
   rmSync(report, { force: true });
+  t.teardown(() => deviceDirectories.forEach((path) => removeIfEmpty(path)));
   const cluster = await startTarget(t, { target, dualStack: suite === 'other' });
   t.teardown(() => keepLogs(cluster, directory));
   options.onStarted?.(cluster);
