@@ -185,6 +185,8 @@ const documents: Readonly<Record<string, (options: KubeletServerOptions) => Serv
       return { type: 'text/plain', text: 'ok' };
     },
     '/pods': ({ pods }) => json({ kind: 'PodList', apiVersion: 'v1', metadata: {}, items: pods() }),
+    '/runningpods': runningPods,
+    '/runningpods/': runningPods,
     '/stats/summary': async ({ nodeName, usage }) => json(buildStatsSummary(nodeName, await usage.read())),
     '/configz': ({ configuration }) => json({ kubeletconfig: configuration }),
     '/metrics': async ({ metrics }) => ({ type: expositionType, text: await metrics.text() }),
@@ -196,6 +198,18 @@ const documents: Readonly<Record<string, (options: KubeletServerOptions) => Serv
       text: cadvisorMetrics(await usage.read(), stats),
     }),
   };
+
+/** Lists the pods that have a ready sandbox in the runtime, whether or not the API server still knows them. */
+async function runningPods({ runtime }: KubeletServerOptions): Promise<ServedDocument> {
+  const { items: sandboxes } = await runtime.listPodSandbox({ filter: { state: 'SANDBOX_READY' } });
+  const { containers: running } = await runtime.listContainers({ filter: { state: 'CONTAINER_RUNNING' } });
+  const items = sandboxes.map(({ id, metadata: { name, namespace, uid } }) => {
+    const own = running.filter(({ pod_sandbox_id }) => pod_sandbox_id === id);
+    const containers = own.map(({ metadata, image }) => ({ name: metadata.name, image: image.image }));
+    return { metadata: { name, namespace, uid }, spec: { containers } };
+  });
+  return json({ kind: 'PodList', apiVersion: 'v1', metadata: {}, items });
+}
 
 function json(value: unknown): ServedDocument {
   return { type: 'application/json', text: JSON.stringify(value) };

@@ -51,3 +51,11 @@ t.test('the kubelet counts each exit of a container once, by its exit code', asy
   const counted = 'kubelet_terminated_containers_total{container_type="container",exit_code="139",reason="Error"} 1\n';
   t.match((await bench.get('/metrics')).text, counted);
 });
+
+t.test('/runningpods/ lists what the runtime runs', async (t) => {
+  const bench = await openKubelet(t);
+  await bench.createPod('web', { containers: [main(['sleep', '3600'])] });
+  await bench.podUntil('web', isReady);
+  const items = [{ metadata: { name: 'web', namespace: 'default' }, spec: { containers: [{ name: 'main' }] } }];
+  t.has(JSON.parse((await bench.get('/runningpods/')).text), { kind: 'PodList', items });
+});
