@@ -38,11 +38,17 @@ events {}
 http { access_log /dev/stdout; server { listen 80; root /usr/share/nginx/html; } }
 `;
 
-/** Adds the commands that Alpine has and Debian lacks, and makes BusyBox the shell. */
+/**
+ * Adds the commands that Alpine has and Debian lacks. /bin/sh is BusyBox, whose messages some tests compare. The `sh` on
+ * the PATH is bash, because Debian's BusyBox, unlike that of the real images, drops variables with names like `data-1`.
+ */
 function alpineCommands(debianRoot: string, applets: readonly string[]): Promise<Blob> {
   const isMissing = (name: string) =>
     !['bin', 'sbin'].some((folder) => readdirSync(join(debianRoot, 'usr', folder)).includes(name));
-  return layer(...['sh', 'sysctl', ...applets.filter(isMissing)].map((name) => link(`usr/bin/${name}`, 'busybox')));
+  return layer(
+    link('usr/local/bin/sh', '/usr/bin/bash'),
+    ...['sh', 'sysctl', ...applets.filter(isMissing)].map((name) => link(`usr/bin/${name}`, 'busybox')),
+  );
 }
 
 function busyboxRoot(applets: readonly string[]): Promise<Blob> {
