@@ -50,6 +50,7 @@ void t.test("a kubelet's flags reach its server, volumes, DNS settings and Lease
     port: 10250,
     tls,
     authorizationMode: 'Webhook',
+    servesNodeLogs: true,
     anonymousAuth: false,
     report: 'report',
   };
@@ -63,8 +64,10 @@ void t.test("a kubelet's flags reach its server, volumes, DNS settings and Lease
     --volume-trash-seconds=1 --csi-dir=csi --device-plugin-dir=devices --pod-manifest-path=static --image-fallback
     --policies-loaded-file=loaded --node-lease-duration-seconds=2 --restart-lease-duration-seconds=3
     --node-lease-thread=false --allowed-unsafe-sysctls=net.* --cluster-dns=10.0.0.10 --cluster-domain=test
-    --kubeconfig=k --image-servers=servers --registries=mirrors --allow-localhost-registries --root-dir=root`);
+    --kubeconfig=k --image-servers=servers --registries=mirrors --allow-localhost-registries --root-dir=root
+    --enable-system-log-handler=false`);
   hasFields(t, options('kubelet'), {
+    server: { ...server, servesNodeLogs: false },
     dataDirectory: 'root',
     logDirectory: 'log',
     runtimeAdvice: 'advice',
