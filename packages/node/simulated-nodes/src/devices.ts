@@ -1,5 +1,5 @@
 /** Publishes the devices of simulated nodes. Every node gets its own copy of the same ResourceSlices. */
-import { type Node, decodeObject, resourceSlices, type resourceV1 as v1 } from '@flotilla/api';
+import { ApiError, type Node, decodeObject, resourceSlices, type resourceV1 as v1 } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf, isRecord } from '@flotilla/base';
 
@@ -8,7 +8,8 @@ export type SliceTemplate = Pick<v1.ResourceSliceSpec, 'driver' | 'devices' | 's
 
 /**
  * Reads the ResourceSlices of one node from a manifest. Their names, pools and node selection are ignored.
- * @throws OperatingError `INVALID_OPTIONS` if the file is unreadable or has anything but ResourceSlices
+ * @throws OperatingError `INVALID_OPTIONS` if the file is unreadable, has anything but ResourceSlices, or has the same
+ * device in two slices
  */
 export async function readSliceTemplates(file: string): Promise<readonly SliceTemplate[]> {
   const [{ readTextFile }, { parseYamlStream }] = await Promise.all([
@@ -22,14 +23,48 @@ export async function readSliceTemplates(file: string): Promise<readonly SliceTe
     if (objects.length === 0 || objects.some((object) => !isRecord(object) || object['kind'] !== resourceSlices.kind)) {
       throw new Error('it must have one or more ResourceSlices, and nothing else');
     }
-    return objects.map((object) => {
+    const templates = objects.map((object) => {
       const { object: slice, strictProblems } = decodeObject(resourceSlices, object);
       if (strictProblems.length > 0) throw new Error(strictProblems.join(', '));
       const { driver, devices, sharedCounters } = slice.spec;
       return { driver, devices, sharedCounters };
     });
+    refuseRepeatedDevices(templates);
+    return templates;
   } catch (cause) {
-    throw new OperatingError('INVALID_OPTIONS', `--devices ${file}: ${errorMessageOf(cause)}`, { cause });
+    throw badFile(file, cause);
+  }
+}
+
+const badFile = (file: string, cause: unknown): OperatingError =>
+  new OperatingError('INVALID_OPTIONS', `--devices ${file}: ${errorMessageOf(cause)}`, { cause });
+
+/** A driver's slices form one pool, in which names must be unique. The API server checks only within a slice. */
+function refuseRepeatedDevices(templates: readonly SliceTemplate[]): void {
+  const seen = new Set<string>();
+  for (const { driver, devices = [] } of templates) {
+    const repeated = devices.find(({ name }) => seen.has(`${driver}/${name}`));
+    if (repeated) {
+      throw new Error(`two slices of ${driver} have the device "${repeated.name}"; the file must describe one node`);
+    }
+    for (const { name } of devices) seen.add(`${driver}/${name}`);
+  }
+}
+
+/**
+ * Has the API server validate the slices of `file` in a dry run, as those of the node `nodeName`.
+ * @throws OperatingError `INVALID_OPTIONS` if the API server rejects them
+ */
+export async function validateDevices(
+  client: ApiClient,
+  nodeName: string,
+  { file, templates }: { readonly file: string; readonly templates: readonly SliceTemplate[] },
+): Promise<void> {
+  const metadata = { name: nodeName, uid: 'trial' };
+  try {
+    await publishDevices(client, { metadata }, { templates, generation: 1, dryRun: true });
+  } catch (error) {
+    throw error instanceof ApiError ? badFile(file, error) : error;
   }
 }
 

@@ -1,6 +1,6 @@
 /** Defines the daemon that runs simulated nodes, which register with the API server but run no containers. */
 import { OperatingError, type OptionTable } from '@flotilla/base';
-import { publishDevices, readSliceTemplates } from './devices.ts';
+import { readSliceTemplates, validateDevices } from './devices.ts';
 import { simulatedNodesOptions } from './options.ts';
 import { startSimulatedNodes } from './start.ts';
 import { clientFlags, startWithClient } from '@flotilla/api-client/daemon';
@@ -11,18 +11,17 @@ const table = { ...simulatedNodesOptions, ...clientFlags } as const satisfies Op
 export const daemon: Daemon<typeof table> = {
   flags: table,
   async start(flags, { logger }) {
-    const { simulate: count, zones } = flags;
+    const { simulate: count, zones, devices: file } = flags;
     if (count === undefined) throw new OperatingError('INVALID_OPTIONS', '--simulate N is required: how many nodes');
     const clientOptions = {
       kubeconfig: flags.kubeconfig,
       transport: flags['api-transport'],
       fieldManager: 'flotilla-nodes',
     };
-    const templates = flags.devices === undefined ? [] : await readSliceTemplates(flags.devices);
+    const templates = file === undefined ? [] : await readSliceTemplates(file);
     return await startWithClient(clientOptions, async (client) => {
       // Let the API server validate the devices once, so that a mistake ends the command.
-      const metadata = { name: `${flags['name-prefix']}trial`, uid: 'trial' };
-      await publishDevices(client, { metadata }, { templates, generation: 1, dryRun: true });
+      if (file !== undefined) await validateDevices(client, `${flags['name-prefix']}trial`, { file, templates });
       return startSimulatedNodes({
         client,
         count,

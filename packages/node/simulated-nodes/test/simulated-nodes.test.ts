@@ -2,12 +2,12 @@
  * Tests simulated nodes against the in-memory API server with a manual clock: registration, heartbeats, the pod
  * lifecycle and admission.
  */
-import { type Pod, isReady, leases, nodes, pods, resourceSlices } from '@flotilla/api';
+import { ApiError, type Pod, isReady, leases, nodes, pods, resourceSlices } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { createManualClock } from '@flotilla/base';
 import { startSimulatedNodes } from '@flotilla/simulated-nodes';
 import t from 'tap';
-import { readSliceTemplates } from '../dist/devices.js';
+import { readSliceTemplates, validateDevices } from '../dist/devices.js';
 
 t.test(
   'simulated nodes register, renew their Leases, and start and finish pods according to kwok annotations',
@@ -173,4 +173,30 @@ t.test('a file of devices may be a List that kubectl has saved, and any other ki
   t.same(await readSliceTemplates(`${directory}/list`), [{ ...spec, sharedCounters: undefined }]);
   await t.rejects(readSliceTemplates(`${directory}/pod`), /pod: it must have one or more ResourceSlices/);
   await t.rejects(readSliceTemplates(`${directory}/typo`), /unknown field "spec.device"/);
+});
+
+t.test('a file of devices is refused if two slices of one driver have a device of the same name', async (t) => {
+  const slice = (driver: string, name: string): string =>
+    JSON.stringify({ apiVersion: 'resource.k8s.io/v1', kind: 'ResourceSlice', spec: { driver, devices: [{ name }] } });
+  const distinct = [slice('a.example', 'x'), slice('a.example', 'y'), slice('b.example', 'x')].join('\n---\n');
+  const directory = t.testdir({ distinct, twice: `${distinct}\n---\n${slice('a.example', 'x')}` });
+  t.equal((await readSliceTemplates(`${directory}/distinct`)).length, 3);
+  await t.rejects(readSliceTemplates(`${directory}/twice`), {
+    code: 'INVALID_OPTIONS',
+    message: `--devices ${directory}/twice: two slices of a.example have the device "x"; the file must describe one node`,
+  });
+});
+
+t.test('slices that the API server rejects are reported as a mistake in their file', async (t) => {
+  const message = 'spec.driver: Required value';
+  const status = { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Failure' } as const;
+  const validate = (error: Error): Promise<void> => {
+    const client = { resource: () => ({ apply: () => Promise.reject(error) }) };
+    return validateDevices(client as never, 'trial', { file: 'gpus.yaml', templates: [{ driver: '' }] });
+  };
+  await t.rejects(validate(new ApiError({ ...status, reason: 'Invalid', code: 422, message })), {
+    code: 'INVALID_OPTIONS',
+    message: `--devices gpus.yaml: ${message}`,
+  });
+  await t.rejects(validate(new Error('unreachable')), { message: /^unreachable$/ });
 });
