@@ -47,7 +47,7 @@ export function defineSimulate(command: Command, { screen, env, signal }: Progra
     .option('--failures', 'simulate the loss of each node and each zone (default without -f)')
     .option(
       '--snapshot <file>',
-      'instead of a cluster, read a file with the output of `kubectl get nodes,pods,rs,sts,svc,pdb,pv,pvc,sc,pc,limits,runtimeclasses -A -o yaml`',
+      'instead of a cluster, read a file with the output of `kubectl get nodes,ns,pods,rs,rc,sts,svc,pdb,pv,pvc,sc,csidrivers,csinodes,csistoragecapacities,pc,limits,runtimeclasses,deviceclasses,devicetaintrules,resourceslices,resourceclaims,resourceclaimtemplates,podgroups -A -o yaml`; leave out the kinds that your cluster does not serve',
     )
     .addOption(schedulerConfig())
     .addOption(
