@@ -37,14 +37,15 @@ function onNode(
   node: string,
   { annotations, now }: { readonly annotations: Pod['metadata']['annotations']; readonly now: string },
 ): Pod {
-  const others = (pod.status?.conditions ?? []).filter(({ type }) => type !== 'PodScheduled');
+  const { nominatedNodeName: _obsolete, ...status } = pod.status ?? {};
+  const others = (status.conditions ?? []).filter(({ type }) => type !== 'PodScheduled');
   const scheduled = { type: 'PodScheduled', status: 'True', lastTransitionTime: now };
   const all = { ...pod.metadata.annotations, ...annotations };
   return {
     ...pod,
     metadata: { ...pod.metadata, ...(Object.keys(all).length > 0 && { annotations: all }) },
     spec: { ...pod.spec, nodeName: node },
-    status: { ...pod.status, conditions: [...others, scheduled] },
+    status: { ...status, conditions: [...others, scheduled] },
   };
 }
 
