@@ -66,12 +66,20 @@ t.test(
           isPlaced: isPlaced(outcome),
           problems: findProblems(one, outcome),
         }));
-        const expected = verdicts.map(() => ({ isPlaced: isPlaced(real), problems: [] }));
+        const messages = [real, ours].map((outcome) => outcome.pods[0]?.status?.conditions?.[0]?.message);
+        // kube-scheduler gives no verdict if one node's pool is incomplete, whereas ours goes on to the other nodes.
+        const hasAborted = /asks for all devices, but resource pool \S+ is currently being updated/.test(
+          messages[0] ?? '',
+        );
+        const expected = [real, hasAborted ? ours : real].map((outcome) => ({
+          isPlaced: isPlaced(outcome),
+          problems: [],
+        }));
         if (JSON.stringify(verdicts) !== JSON.stringify(expected) && performance.now() < endMs) {
           await sleep(1000);
           continue;
         }
-        const messages = [real, ours].map((outcome) => outcome.pods[0]?.status?.conditions?.[0]?.message);
+        if (isPlaced(ours) && hasAborted) t.comment(`${one.name} differs: kube-scheduler aborted its attempt`);
         placed += Number(isPlaced(real));
         return void t.strictSame(verdicts, expected, one.name, { messages, case: JSON.stringify(one) });
       }
