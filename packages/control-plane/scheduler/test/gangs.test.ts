@@ -1,9 +1,28 @@
 /** Tests that the pods of a gang are bound together or not at all, also when bindings fail or the leader changes. */
 import { ApiError, events, podGroups, pods } from '@flotilla/api';
-import { defaultConfiguration } from '@flotilla/scheduler';
+import {
+  buildNodeTable,
+  collectNominations,
+  defaultConfiguration,
+  explainPod,
+  readSnapshot,
+} from '@flotilla/scheduler';
 import t, { type Test } from 'tap';
 import { cluster } from './support/cluster.ts';
-import { create, deallocate, devicesOf, gang, gpuClass, gpus, inGroup, slice, withGpus } from './support/devices.ts';
+import {
+  claim,
+  claiming,
+  create,
+  deallocate,
+  devicesOf,
+  gang,
+  gpuClass,
+  gpus,
+  inGroup,
+  slice,
+  withGpus,
+} from './support/devices.ts';
+import { standardProfile } from './support/cycles.ts';
 import { node, pod } from './support/objects.ts';
 
 const namespace = 'default';
@@ -274,3 +293,54 @@ for (const preemptionPolicy of ['PreemptLowerPriority', 'Never']) {
     t.same([await nodesOf('g'), await terminating()], [['a', 'a'], []]);
   });
 }
+
+t.test('pods that share a claim go to a node with room for all, although another node scores higher', async (t) => {
+  const { client, run, nodesOf } = await gangCluster(t);
+  await create(client, gpuClass(), claim('shared'), node('small', { cpu: '16' }), node('large', { cpu: '64' }));
+  await create(client, slice('small', gpus(1)), slice('large', gpus(1)), pod('fill', { cpu: '46', nodeName: 'large' }));
+  await create(
+    client,
+    gang('g', 3),
+    range(3).map((i) => claiming(`g-${i}`, { cpu: '6', ...inGroup('g') }, 'shared')),
+  );
+  await run(500);
+  t.same(await nodesOf('g'), ['large', 'large', 'large']);
+});
+
+t.test('the advice for a gang names a node of the domain in which most of it fits', async (t) => {
+  const { client, run, conditionsOf } = await gangCluster(t);
+  await create(client, gpuClass(), node('a', { labels: { rack: '0' } }), node('b', { labels: { rack: '1' } }));
+  const inOneRack = { schedulingConstraints: { topology: [{ key: 'rack' }] } };
+  await create(client, slice('b', gpus(1)), gang('g', 2, inOneRack), gpuMembers('g', 2, 1));
+  await run(500);
+  t.match(await conditionsOf('g'), [{ message: /1 fits in 1\..* Node b comes closest/ }]);
+});
+
+t.test(
+  'a gang of one that never preempts is nominated, explanations respect that, and a binding ends it',
+  async (t) => {
+    const { client, run, remove } = await gangCluster(t);
+    const read = (name: string) => client.resource(pods).get({ namespace, name });
+    await create(client, gpuClass(), node('a'), slice('a', gpus(2)), withGpus('old', 1));
+    await run(500);
+    await create(
+      client,
+      gang('g', 1, { priority: 10 }),
+      gpuMembers('g', 1, 2, { priority: 10, preemptionPolicy: 'Never' }),
+    );
+    await run(500);
+    await create(client, withGpus('late', 1));
+    await run(500);
+    t.equal((await read('g-0')).status?.nominatedNodeName, 'a');
+    const snapshot = await readSnapshot(client, new AbortController().signal);
+    const profile = standardProfile([]);
+    t.match(explainPod(await read('late'), buildNodeTable(snapshot), profile, collectNominations(snapshot)), [
+      { outcome: 'rejects' },
+    ]);
+    await remove('old');
+    await deallocate(client, 'old');
+    await run(2000);
+    const { spec, status } = await read('g-0');
+    t.strictSame([spec.nodeName, status?.nominatedNodeName], ['a', undefined]);
+  },
+);

@@ -43,7 +43,7 @@ export function explainGroup(pod: Pod, snapshot: ClusterSnapshot, profile: Profi
   const demand = { group, needed, pods: all.filter((one) => groupKeyOf(one) === keyOf(group) && isReady(one)) };
   if (demand.pods.length < needed) return describeLackOfPods(demand);
   const result = cycle.place(demand);
-  if (result.fits) return `PodGroup ${keyOf(group)} needs ${needed} pods, and ${result.places.length} fit now.`;
+  if (result.fits) return `${describeMiss(demand, { ...result, miss: undefined }).message.slice(0, -1)} now.`;
   const { message, hint } = describeMiss(demand, result);
   return hint === undefined ? message : `${message} ${hint}`;
 }

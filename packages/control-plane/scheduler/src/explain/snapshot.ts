@@ -7,6 +7,7 @@ import { setMaxListeners } from 'node:events';
 import {
   type Kind,
   type KubeObject,
+  type Pod,
   deviceClasses,
   deviceTaintRules,
   podGroups,
@@ -29,7 +30,9 @@ import {
   keyOf,
 } from '@flotilla/api-client';
 import { type Randomness, createManualClock, silentLogger, systemRandomness } from '@flotilla/base';
-import { Nominations } from '../framework/nominations.ts';
+import type { DevicePlan } from '../nodes/device-table.ts';
+import { computePodRequests } from '../nodes/pod-requests.ts';
+import { Nominations, priorityOf } from '../framework/nominations.ts';
 import type { PluginContext } from '../framework/plugin.ts';
 import { optionalKinds, schedulingKinds } from '../framework/scheduling-kinds.ts';
 import { NodeTable } from '../nodes/node-table.ts';
@@ -105,12 +108,36 @@ export function buildNodeTable(snapshot: ClusterSnapshot): NodeTable {
 /** Collects the `status.nominatedNodeName` of every pending pod in the snapshot. */
 export function collectNominations(snapshot: ClusterSnapshot): Nominations {
   const nominations = new Nominations();
-  for (const pod of objectsOf(snapshot, podKind)) {
+  const nominated = objectsOf(snapshot, podKind)
+    .filter((pod) => pod.status?.nominatedNodeName && !pod.spec.nodeName && !isFinished(pod) && !isTerminating(pod))
+    .toSorted((a, b) => priorityOf(b) - priorityOf(a));
+  const nodes = nominated.length > 0 && objectsOf(snapshot, resourceSlices).length > 0 && buildNodeTable(snapshot);
+  if (nodes) nodes.devices.ledger.followPods(true);
+  for (const pod of nominated) {
     const node = pod.status?.nominatedNodeName ?? '';
-    const isWaiting = (pod.spec.nodeName ?? '') === '' && !isFinished(pod) && !isTerminating(pod);
-    if (isWaiting && node !== '') nominations.put(keyOf(pod), pod, node);
+    nominations.put(keyOf(pod), pod, node, nodes ? takeAwaitedDevices(pod, node, nodes) : undefined);
   }
   return nominations;
+}
+
+/**
+ * Estimates the devices that a nominated pod waits for, because its status doesn't name them. It changes `nodes`: pods
+ * of lower priority leave until the devices suffice, and then the pod takes them.
+ */
+function takeAwaitedDevices(pod: Pod, node: string, nodes: NodeTable): DevicePlan | undefined {
+  const row = nodes.rowOf(node);
+  if (row === undefined) return undefined;
+  const lower = [...nodes.podsOn(row)]
+    .filter((place) => priorityOf(place.pod) < priorityOf(pod))
+    .sort((a, b) => priorityOf(a.pod) - priorityOf(b.pod));
+  let devices = nodes.devices.plan(pod, nodes.node(row));
+  for (const place of lower) {
+    if (devices?.isComplete !== false) break;
+    nodes.remove(place);
+    devices = nodes.devices.plan(pod, nodes.node(row));
+  }
+  if (devices) nodes.add({ key: keyOf(pod), pod, row, requests: computePodRequests(pod), devices });
+  return devices;
 }
 
 const client = new Proxy({} as ApiClient, {

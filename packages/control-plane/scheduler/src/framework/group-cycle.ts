@@ -1,13 +1,14 @@
 /**
  * Places the pending pods of a PodGroup in one synchronous step: either enough of them enter the node table, or none
- * does. Like Kubernetes, it places one pod after the other and never moves one to make room for the next. It therefore
- * always finds a placement of identical pods if one exists, but may miss one of pods that differ.
+ * does. Like Kubernetes, it places one pod after the other and never moves one to make room for the next. It may therefore
+ * miss a placement of pods that differ.
  */
 import type { Pod, PodGroup } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { minCountOf, topologyKeyOf } from '../nodes/group-table.ts';
 import type { NodeTable, Place } from '../nodes/node-table.ts';
 import { computePodRequests } from '../nodes/pod-requests.ts';
+import { firstRowsOfTied } from './tied-pods.ts';
 import { nearestMiss } from './nearest-miss.ts';
 import { diagnosisOfAll } from './diagnosis.ts';
 import type { Nominations } from './nominations.ts';
@@ -100,8 +101,24 @@ export class GroupCycle {
         if (result.fits) this.drop(result.places);
         if (result.places.length > best.count) best = { domain, count: result.places.length };
       }
-      return this.#placeIn(best.domain, ordered, { explains: true });
+      const result = this.#placeIn(best.domain, ordered, { explains: true });
+      const startsAnew = !result.fits && !demand.isStrict && result.places.length > 0;
+      return (startsAnew ? this.#placeTied(ordered, domains.length > 0) : undefined) ?? result;
     });
+  }
+
+  /** Tries other nodes for the first pod, if its node decides where the others can go. */
+  #placeTied(demand: GroupDemand, choosesDomain: boolean): GroupResult | undefined {
+    const { nodes, cycles } = this.#input;
+    const first = demand.pods[0] as Pod;
+    for (const row of firstRowsOfTied(demand.pods, nodes, () => cycles.checkFor(first))) {
+      const { name, labels } = nodes.node(row).metadata;
+      const domain = choosesDomain ? labels?.[topologyKeyOf(demand.group) ?? ''] : undefined;
+      const wishes = new Map([[keyOf(first), { node: name }]]);
+      const result = this.#placeIn(domain, { ...demand, wishes }, { explains: false });
+      if (result.fits) return result;
+    }
+    return undefined;
   }
 
   /** Runs the podGroupPostFilter plugins for a group that does not fit, until one nominates nodes. */
@@ -202,7 +219,7 @@ export class GroupCycle {
         places.push(place);
         continue;
       }
-      if (explains) miss ??= this.#explain(pod, refusal);
+      if (explains) miss ??= this.#explain(pod, refusal, demand.group);
       if (--spare < 0) break;
     }
     nodes.groups.triedDomain = undefined;
@@ -211,7 +228,7 @@ export class GroupCycle {
     return { fits, places, miss, domain };
   }
 
-  #explain(pod: Pod, refusal: string | undefined): Miss | undefined {
+  #explain(pod: Pod, refusal: string | undefined, group: PodGroup): Miss | undefined {
     const { nodes, cycles } = this.#input;
     if (refusal !== undefined) {
       return {
@@ -221,8 +238,15 @@ export class GroupCycle {
       };
     }
     const result = cycles.run(pod);
-    return result.outcome === 'fits'
-      ? undefined
-      : { pod, diagnosis: result.diagnosis, hint: nearestMiss(pod, nodes, result.diagnosis) };
+    if (result.outcome === 'fits') return undefined;
+    const { diagnosis } = result;
+    // No change to a node in another topology domain would help.
+    const label = topologyKeyOf(group) ?? '';
+    const [member] = nodes.groups.placed(keyOf(group)).values();
+    const domainOf = (row: number): string | undefined => nodes.node(row).metadata.labels?.[label];
+    const rejections = diagnosis.rejections.map((one, row) =>
+      one && member && domainOf(row) !== domainOf(member.row) ? undefined : one,
+    );
+    return { pod, diagnosis, hint: nearestMiss(pod, nodes, { ...diagnosis, rejections }) };
   }
 }

@@ -15,7 +15,6 @@ import type {
 } from '../../framework/plugin.ts';
 import type { PluginRejection } from '../../framework/rejection.ts';
 import type { NodeTable, Place } from '../../nodes/node-table.ts';
-import { minCountOf } from '../../nodes/group-table.ts';
 import { Evictions } from './evictions.ts';
 import { findGroupVictims } from './group-victims.ts';
 import { type Candidate, bestCandidate, candidateOn } from './candidate.ts';
@@ -89,7 +88,8 @@ export function defaultPreemption(
     const { demand, nodes, promisedNodes } = unschedulable;
     const { priority = 0 } = demand.group.spec;
     const evicts = demand.pods.every(({ spec }) => spec.preemptionPolicy !== 'Never');
-    if (!evicts && minCountOf(demand.group) === 1) return helpless('not eligible due to preemptionPolicy=Never.');
+    if (!evicts && !demand.group.spec.schedulingPolicy.gang)
+      return helpless('not eligible due to preemptionPolicy=Never.');
     const near = [...promisedNodes].flatMap((node) => nodes.rowOf(node) ?? []).flatMap((row) => [...nodes.podsOn(row)]);
     if (near.some(({ pod }) => isEnding(pod) && priorityOf(pod) < priority)) return helpless(waitingForVictims, true);
     const budgets = context.cache(podDisruptionBudgets).list();

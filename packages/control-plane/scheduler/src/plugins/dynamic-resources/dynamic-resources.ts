@@ -39,7 +39,12 @@ function rejectionFor(fit: Fit): Rejection | undefined {
     case 'impossible':
       return { reasons: cannotAllocate, resolvable: false, remedy: fit.why, closeness: fit.closeness };
     case 'elsewhere':
-      return { reasons: notAvailable, resolvable: false, remedy: `claim ${fit.claim} has devices that it can't use` };
+      return {
+        reasons: notAvailable,
+        resolvable: false,
+        remedy: `the devices of claim ${fit.claim} are elsewhere`,
+        closeness: -Infinity,
+      };
     case 'error':
       return { reasons: [fit.message], resolvable: false, isError: true };
     case 'exhausted':

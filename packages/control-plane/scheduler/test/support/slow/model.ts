@@ -12,7 +12,7 @@ import type {
   Taint,
   TopologySpreadConstraint,
 } from '@flotilla/api';
-import { volumesFit } from './volume-model.ts';
+import { volumeScore, volumesFit } from './volume-model.ts';
 
 export interface Placed {
   readonly pod: Pod;
@@ -108,6 +108,7 @@ export class SlowModel {
       { weight: 3, scores: this.#taintScores(pod, fitting) },
       { weight: 2, scores: this.#nodeAffinityScores(pod, fitting) },
       { weight: 1, scores: fitting.map((node) => this.#leastAllocated(pod, node)) },
+      { weight: 1, scores: fitting.map((node) => volumeScore(pod, node)) },
       { weight: 2, scores: this.#spreadScores(pod, fitting) },
       { weight: 2, scores: this.#podAffinityScores(pod, fitting) },
       { weight: 1, scores: fitting.map((node) => this.#balance(pod, node)) },

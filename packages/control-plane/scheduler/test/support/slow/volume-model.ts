@@ -84,6 +84,28 @@ function canAllBeServed(
   );
 }
 
+/** Returns the percentage that stays unused of the available volumes that the pod's unbound PVCs get on the node. */
+export function volumeScore(pod: Pod, node: Node): number {
+  const wanted = claimsOf(pod)
+    .filter(({ spec }) => spec.storageClassName === 'local')
+    .map(({ spec }) => gibibytes(spec.resources?.requests))
+    .sort((a, b) => a - b);
+  const sizes = storage.volumes
+    .filter((volume) => volume.spec.storageClassName === 'local' && reaches(volume, node))
+    .map(({ spec }) => gibibytes(spec.capacity))
+    .sort((a, b) => a - b);
+  let [used, taken] = [0, 0];
+  for (const size of wanted) {
+    used += size;
+    taken +=
+      sizes.splice(
+        sizes.findIndex((one) => one >= size),
+        1,
+      )[0] ?? NaN;
+  }
+  return used === 0 ? 0 : 100 - Math.floor((100 * used) / taken);
+}
+
 const disksOf = ({ spec }: Pod) => (spec.volumes ?? []).flatMap(({ gcePersistentDisk }) => gcePersistentDisk ?? []);
 
 const canShareDisks = (pod: Pod, other: Pod): boolean =>
