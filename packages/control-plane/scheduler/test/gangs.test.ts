@@ -311,7 +311,7 @@ t.test('the advice for a gang names a node of the domain in which most of it fit
   const { client, run, conditionsOf } = await gangCluster(t);
   await create(client, gpuClass(), node('a', { labels: { rack: '0' } }), node('b', { labels: { rack: '1' } }));
   const inOneRack = { schedulingConstraints: { topology: [{ key: 'rack' }] } };
-  await create(client, slice('b', gpus(1)), gang('g', 2, inOneRack), gpuMembers('g', 2, 1));
+  await create(client, slice('a', gpus(1)), slice('b', gpus(2)), gang('g', 2, inOneRack), gpuMembers('g', 2, 2));
   await run(500);
   t.match(await conditionsOf('g'), [{ message: /1 fits in 1\..* Node b comes closest/ }]);
 });
