@@ -14,7 +14,7 @@ export interface Case {
   readonly ruledOut: string | undefined;
   /** The devices that other claims have. */
   readonly taken: readonly v1.DeviceRequestAllocationResult[];
-  /** What each pod's claim asks for. */
+  /** The requests of each pod's claim. */
   readonly claim: v1.DeviceClaim | undefined;
   /** The amount of an extended resource that each pod asks for, which the DeviceClass backs. */
   readonly extended: number | undefined;

@@ -84,7 +84,7 @@ function obstacleTo({ device, consumption }: Candidate, request: Request, usage:
   return taint && `with the untolerated taint ${taint.key}`;
 }
 
-/** What a request finds among some devices of one pool. */
+/** The matches of a request among some devices of one pool. */
 interface Scan {
   readonly list: readonly Candidate[];
   /** The number of the class's devices that each obstacle keeps from being candidates. */

@@ -18,7 +18,7 @@ import type { Diagnosis } from './rejection.ts';
 import { Reservations } from './reservations.ts';
 import type { SchedulingCycles } from './scheduling-cycle.ts';
 
-/** Where a pod should go if it fits there. */
+/** The node that a pod should take if it fits there. */
 export interface Wish {
   readonly node: string;
   /** The ids of its devices. */
@@ -40,7 +40,7 @@ export interface GroupDemand {
 export interface Miss {
   readonly pod: Pod;
   readonly diagnosis: Diagnosis;
-  /** What would make the pod fit beside the others. */
+  /** The change that would make the pod fit beside the others. */
   readonly hint: string | undefined;
 }
 

@@ -21,7 +21,7 @@ export interface Rejection {
    * pod.
    */
   readonly remedy?: string;
-  /** Of the rejections with a remedy, the one with the highest closeness is reported. Default: 0. @internal */
+  /** The remedy with the highest closeness is reported. Default: 0. @internal */
   readonly closeness?: number;
   /** True if the pod itself is faulty. It then stays pending even if other nodes would accept it. @internal */
   readonly isError?: boolean;

@@ -31,7 +31,7 @@ export interface AllocatedClaim extends PodClaim {
   readonly allocation: v1.AllocationResult;
 }
 
-/** What a pod needs from the devices of its node. */
+/** A pod's demands on the devices of its node. */
 export interface Needs {
   readonly pod: Pod;
   readonly allocated: readonly AllocatedClaim[];

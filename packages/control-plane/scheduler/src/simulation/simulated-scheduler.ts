@@ -63,7 +63,7 @@ export function buildReplacementPod(pod: Pod): Pod {
   return leanPod({ ...pod, spec: { ...spec, volumes: volumes.filter(({ ephemeral }) => !ephemeral) } });
 }
 
-/** What became of pods that were scheduled together. */
+/** The outcome for pods that were scheduled together. */
 export interface Step {
   readonly places: readonly Place[];
   readonly victims: readonly Place[];

@@ -50,7 +50,7 @@ function gangUpdateErrors({ schedulingPolicy: { gang } }: Group, old: Group, pat
   return [invalidField(`${path}.gang`, null, problem)];
 }
 
-/** Of the shared fields, only a gang's `minCount` may change. */
+/** A gang's `minCount` is the only shared field that may change. */
 export function groupUpdateErrors(group: Group, old: Group, path: string): readonly FieldError[] {
   const policyPath = `${path}.schedulingPolicy`;
   return [

@@ -10,7 +10,7 @@ import type { Place } from '../../nodes/node-table.ts';
 import { type Unit, splitByBudget, unitsAmong } from './victims.ts';
 
 export interface GroupVictims {
-  /** Where the group's pods go. */
+  /** The places of the group's pods. */
   readonly places: readonly Place[];
   readonly victims: readonly Place[];
 }
