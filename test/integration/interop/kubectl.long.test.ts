@@ -23,10 +23,10 @@ type Step = readonly [line: string, printed: RegExp];
 
 const steps: readonly Step[] = [
   // Inspect the cluster, its kinds and the user's permissions.
-  ['kubectl version', /Server Version: .*v1\.36/],
+  ['kubectl version', /Server Version: .*v1\.37/],
   ['kubectl cluster-info', /control plane.* is running at/],
   ['kubectl get nodes', /node-1 +Ready/],
-  ['kubectl describe node node-1', /Kubelet Version: +v1\.36/],
+  ['kubectl describe node node-1', /Kubelet Version: +v1\.37/],
   ['kubectl api-resources', /deployments +deploy +apps\/v1 +true +Deployment/],
   ['kubectl api-versions', /^autoscaling\/v2$/m],
   ['kubectl explain deployment.spec.replicas', /KIND: +Deployment/],

@@ -137,7 +137,7 @@ t.test("with the systemd cgroup driver, a pod's limits are set as properties of 
   ]);
   t.strictSame(takeCalls(), [
     `set-property --runtime ${slice} TasksMax=infinity`,
-    `set-property --runtime ${slice} MemoryMax=1 MemoryMax=2 CPUWeight=3 CPUShares=4`,
+    `set-property --runtime ${slice} MemoryMax=1 MemoryMax=2 CPUWeight=3`,
   ]);
 
   rmSync(join(cgroup, 'cri-containerd-c1.scope/cgroup.procs'));
