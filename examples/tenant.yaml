@@ -44,6 +44,8 @@ spec:
     count/replicationcontrollers: 0
     count/resourceclaims.resource.k8s.io: 0
     count/resourceclaimtemplates.resource.k8s.io: 0
+    count/podgroups.scheduling.k8s.io: 20
+    count/workloads.scheduling.k8s.io: 20
     count/secrets: 20
     count/serviceaccounts: 5
     count/services: 10
