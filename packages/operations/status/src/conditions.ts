@@ -15,6 +15,7 @@ import {
   pods,
   servedSubresources,
 } from '@flotilla/api';
+import { unlessNotFound } from '@flotilla/api-client';
 import { portsErrorCondition, servedCondition, serviceUrls } from '@flotilla/api/urls';
 import { findingAbout } from './checks.ts';
 import { type FindWarning, type Visit, groupBy } from './inventory.ts';
@@ -58,7 +59,9 @@ export async function checkConditions({ list, readWarnings, clock }: Visit): Pro
   const [findWarning, allPods] = await Promise.all([readWarnings(), list(pods)]);
   // These lists come later and in groups, so that they reuse connections and do not delay the start of the probes.
   const [pending, lists] = [[...latest.values()], [] as (readonly KubeObject[])[]];
-  while (pending.length > 0) lists.push(...(await Promise.all(pending.splice(0, 9).map((type) => list(type)))));
+  // During an upgrade, an older API server does not serve the newest kinds.
+  const listIfServed = async (type: (typeof pending)[number]) => (await unlessNotFound(list(type))) ?? [];
+  while (pending.length > 0) lists.push(...(await Promise.all(pending.splice(0, 9).map(listIfServed))));
   const nowMs = clock.wallMs();
   const stopping = allPods.filter(
     (pod) => !isFinished(pod) && nowMs < Date.parse(pod.metadata.deletionTimestamp ?? '') + graceMs.deletion,
