@@ -1,6 +1,6 @@
 /**
- * Tests the protobuf encoding and decoding of Kubernetes objects. The tests in test/conformance/kubernetes check that
- * the bytes match those of the Go code.
+ * Tests the protobuf encoding and decoding of Kubernetes objects. The tests in test/conformance/kubernetes compare
+ * both with the Go code.
  */
 import {
   type Model,
@@ -107,18 +107,34 @@ function body(kind: string, message: Uint8Array, apiVersion = 'v1'): Buffer {
   ]);
 }
 
-void t.test('encodeProtobuf writes non-pointer fields even when they are zero, in field number order', (t) => {
-  const object = { apiVersion: 'v1', kind: 'Status', metadata: {}, status: 'Failure', code: 404 };
-  const bytes = encodeProtobuf(object);
-  const status = Buffer.concat([
-    field(1, Buffer.concat([field(1, ''), field(2, ''), field(3, '')])),
-    field(2, 'Failure'),
-    field(3, ''),
-    field(4, ''),
-    Buffer.from([6 * 8, (404 % 128) + 128, 404 >> 7]),
-  ]);
-  t.equal(bytes.toString('hex'), Buffer.concat([body('Status', status), field(3, ''), field(4, '')]).toString('hex'));
-  t.same(decodeProtobuf(bytes), object);
+void t.test('encodeProtobuf writes the fields that the JSON has, and skips null and unknown keys', (t) => {
+  const unknown = { nested: [{ text: '"}]' }, 1e21], codes: 1 };
+  const object = { apiVersion: 'v1', kind: 'Status', ...unknown, code: 404, details: null, status: 'Failure' };
+  const status = Buffer.concat([Buffer.from([6 * 8, ...varint(404)]), field(2, 'Failure')]);
+  t.equal(encodeProtobuf(object).toString('hex'), body('Status', status).toString('hex'));
+  t.end();
+});
+
+void t.test('encodeProtobuf copies text of any length, with any escapes, from compact and from indented JSON', (t) => {
+  const tails = ['', '"', '\\', '\\"', '\n\u0000', 'ž漢😀', '}],:'];
+  for (const length of [0, 1, 62, 63, 64, 93, 94, 95, 96, 97, 125, 126, 127, 128, 16_380, 16_384, 2 ** 21]) {
+    const texts = tails.flatMap((tail) => ['x'.repeat(length) + tail, tail + 'x'.repeat(length)]);
+    const data = Object.fromEntries(texts.map((value, index) => [`${index}${value.slice(-200)}`, value]));
+    const metadata = { generation: length + 1, managedFields: [{ fieldsV1: { [`k:${texts[2]}`]: {} } }] };
+    const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata, data, immutable: false };
+    for (const indent of ['', '\t ']) {
+      const json = Buffer.from(JSON.stringify(object, undefined, indent));
+      t.ok(deepEqual(decodeProtobuf(encodeProtobuf(object, json)), object), `${length} characters`);
+    }
+  }
+  t.end();
+});
+
+void t.test('encodeProtobuf throws for truncated JSON instead of reading past its end', (t) => {
+  const object = { apiVersion: 'v1', kind: 'ConfigMap', unknown: [{}], data: { a: 'x'.repeat(200) }, immutable: true };
+  const json = Buffer.from(JSON.stringify(object));
+  for (let length = 0; length < json.length; length++)
+    t.throws(() => encodeProtobuf(object, json.subarray(0, length)), SyntaxError);
   t.end();
 });
 

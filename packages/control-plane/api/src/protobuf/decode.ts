@@ -149,5 +149,5 @@ function readEntry(type: FieldType, place: Place, map: Json): void {
  */
 function zeroOf(type: LeafType): unknown {
   if (type === 'strings') return [];
-  return type === 'time' || type === 'microTime' ? null : scalarZeros[type];
+  return type === 'time' || type === 'microTime' || type === 'fieldSet' ? null : scalarZeros[type];
 }

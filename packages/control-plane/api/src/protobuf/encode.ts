@@ -1,37 +1,60 @@
-/**
- * Encodes objects in the protobuf format of Kubernetes, byte for byte as the Go code does: fields are ordered by
- * number, map entries are sorted by key, and non-pointer fields are written even if they are zero.
- */
+/** Wraps objects, lists and watch events in the envelopes of Kubernetes' protobuf format. */
 import { assert } from '@flotilla/base';
 import { magic } from './decode.ts';
-import { leaves } from './leaves.ts';
-import { type FieldType, type Message, type MessageField, messageLayout, objectMessage } from './message.ts';
+import { objectJson } from './go-json.ts';
+import { JsonScanner } from './json-scanner.ts';
+import { type Message, messageLayout, objectMessage } from './message.ts';
+import { writeFields } from './transcode.ts';
 import { wireTypes } from './wire-reader.ts';
 import { WireWriter } from './wire-writer.ts';
-
-type Json = Readonly<Record<string, unknown>>;
 
 interface TypedObject {
   readonly apiVersion?: string | undefined;
   readonly kind?: string | undefined;
 }
 
+/** The room for an envelope beside the size of the JSON, which is nearly always larger than the protobuf. */
+const envelopeBytes = 128;
+
+const jsonOf = (object: TypedObject): Buffer => Buffer.from(objectJson(object));
+
 /** Whether the type has a protobuf encoding. Tables and custom resources have none. */
 export function hasProtobuf({ apiVersion = '', kind = '' }: TypedObject): boolean {
   return objectMessage(apiVersion, kind) !== undefined;
 }
 
-/** Encodes an object in Kubernetes' protobuf envelope. Throws for a type without a protobuf encoding. */
-export function encodeProtobuf(object: TypedObject): Buffer {
-  const writer = new WireWriter();
-  writeEnvelope(writer, object);
+/**
+ * Encodes an object in Kubernetes' protobuf envelope. Throws for a type without a protobuf encoding.
+ * @param json the object's JSON, if the caller has it. Only the type of `object` is read then.
+ */
+export function encodeProtobuf(object: TypedObject, json = jsonOf(object)): Buffer {
+  const writer = new WireWriter(json.length + envelopeBytes);
+  writeEnvelope(writer, object, json);
   return writer.finish();
 }
 
-function writeEnvelope(writer: WireWriter, object: TypedObject): void {
-  writeEnvelopeEnd(writer);
-  writer.message(2, () => writeMessage(writer, messageFor(object), { ...object }));
-  writeEnvelopeStart(writer, object);
+function writeEnvelope(writer: WireWriter, type: TypedObject, json: Buffer): void {
+  writeEnvelopeStart(writer, type);
+  writeMessage(writer, 2, messageFor(type), json);
+}
+
+function writeEnvelopeStart(writer: WireWriter, { apiVersion = '', kind = '' }: TypedObject): void {
+  writer.raw(magic, 0, magic.length);
+  const start = writer.openField(1);
+  writeText(writer, 1, apiVersion);
+  writeText(writer, 2, kind);
+  writer.close(start);
+}
+
+function writeMessage(writer: WireWriter, number: number, message: Message, json: Buffer): void {
+  const start = writer.openField(number);
+  writeFields(writer, message, new JsonScanner(json));
+  writer.close(start);
+}
+
+function writeText(writer: WireWriter, number: number, text: string): void {
+  writer.tag(number, wireTypes.bytes);
+  writer.text(text);
 }
 
 function messageFor({ apiVersion = '', kind = '' }: TypedObject): Message {
@@ -40,13 +63,13 @@ function messageFor({ apiVersion = '', kind = '' }: TypedObject): Message {
   return message;
 }
 
-/** Encodes some consecutive items of a list, for {@link frameProtobufItems}. */
-export function encodeProtobufItems(list: TypedObject, items: readonly object[]): Buffer {
-  const writer = new WireWriter();
-  const field = messageLayout(messageFor(list)).fields.at(-1);
-  assert(field?.name === 'items', 'the items are the last field of a list');
-  writeItems(writer, field, items);
-  // The copy is half the size of the writer's buffer on average.
+/** Encodes some consecutive items of a list from their JSON, for {@link frameProtobufItems}. */
+export function encodeProtobufItems(list: TypedObject, items: readonly Buffer[]): Buffer {
+  const writer = new WireWriter(items.reduce((sum, { length }) => sum + length, envelopeBytes));
+  const field = messageLayout(messageFor(list)).fields.find(({ name }) => name === 'items');
+  assert(typeof field?.type === 'object', 'a list has items');
+  for (const item of items) writeMessage(writer, field.number, field.type, item);
+  // The copy frees the unused part of the writer's buffer.
   return Buffer.from(writer.finish());
 }
 
@@ -58,90 +81,31 @@ export function frameProtobufItems(
   list: TypedObject & { readonly metadata: object },
   items: readonly Buffer[],
 ): readonly Buffer[] {
-  const [start, end] = [new WireWriter(), new WireWriter()];
-  writeMessage(start, messageFor(list), { ...list });
-  start.varint(items.reduce((sum, { length }) => sum + length, start.length));
-  start.tag(2, wireTypes.bytes);
-  writeEnvelopeStart(start, list);
-  writeEnvelopeEnd(end);
-  return [start.finish(), ...items, end.finish()];
+  const [envelope, fields] = [new WireWriter(envelopeBytes), new WireWriter(envelopeBytes)];
+  writeFields(fields, messageFor(list), new JsonScanner(jsonOf(list)));
+  const content = [fields.finish(), ...items];
+  writeEnvelopeStart(envelope, list);
+  envelope.tag(2, wireTypes.bytes);
+  envelope.varint(content.reduce((sum, { length }) => sum + length, 0));
+  return [envelope.finish(), ...content];
 }
 
-/** Writes the fields 4 (`contentType`) and 3 (`contentEncoding`) as empty strings, which means plain protobuf. */
-function writeEnvelopeEnd(writer: WireWriter): void {
-  for (const number of [4, 3]) writer.message(number, () => undefined);
-}
+const lengthPrefix = Buffer.alloc(4);
 
-function writeEnvelopeStart(writer: WireWriter, { apiVersion = '', kind = '' }: TypedObject): void {
-  writer.message(1, () => {
-    writeLeaf(writer, 2, kind);
-    writeLeaf(writer, 1, apiVersion);
-  });
-  writer.raw(magic);
-}
-
-function writeLeaf(writer: WireWriter, number: number, text: string): void {
-  writer.text(text);
-  writer.tag(number, wireTypes.bytes);
-}
-
-/** Encodes a watch event with its four-byte length prefix. */
-export function encodeWatchFrame(type: string, object: TypedObject): Buffer {
-  const writer = new WireWriter();
-  writer.message(2, () => writer.message(1, () => writeEnvelope(writer, object)));
-  writeLeaf(writer, 1, type);
-  const length = Buffer.alloc(4);
-  length.writeUInt32BE(writer.length);
-  writer.raw(length);
-  return writer.finish();
-}
-
-function writeMessage(writer: WireWriter, message: Message, json: Json): void {
-  const { fields } = messageLayout(message);
-  for (let index = fields.length - 1; index >= 0; index--) {
-    const field = fields[index];
-    if (field) writeField(writer, field, json);
-  }
-}
-
-function writeField(writer: WireWriter, { name, number, shape, type, isPointer }: MessageField, json: Json): void {
-  const value = name === '' ? json : (json[name] ?? undefined);
-  if (shape === 'list') return writeItems(writer, { number, type }, value);
-  if (shape === 'map') return writeEntries(writer, { number, type }, value);
-  if (value === undefined && (isPointer || type === 'bytes' || type === 'strings')) return;
-  writeValue(writer, { number, type }, value);
-}
-
-interface NumberedType {
-  readonly number: number;
-  readonly type: FieldType;
-}
-
-function writeValue(writer: WireWriter, { number, type }: NumberedType, value: unknown): void {
-  if (typeof type === 'string') {
-    leaves[type].write(writer, value);
-    writer.tag(number, leaves[type].wireType);
-  } else
-    writer.message(number, () =>
-      writeMessage(writer, type, type.union?.fieldsOf(value) ?? (isJson(value) ? value : {})),
-    );
-}
-
-function isJson(value: unknown): value is Json {
-  return typeof value === 'object' && value !== null;
-}
-
-function writeItems(writer: WireWriter, type: NumberedType, value: unknown): void {
-  if (!Array.isArray(value)) return;
-  for (let index = value.length - 1; index >= 0; index--) writeValue(writer, type, value[index]);
-}
-
-function writeEntries(writer: WireWriter, { number, type }: NumberedType, value: unknown): void {
-  if (!isJson(value)) return;
-  for (const key of Object.keys(value).sort().reverse()) {
-    writer.message(number, () => {
-      writeValue(writer, { number: 2, type }, value[key]);
-      writeLeaf(writer, 1, key);
-    });
-  }
+/**
+ * Encodes a watch event with its four-byte length prefix.
+ * @param json as for {@link encodeProtobuf}
+ */
+export function encodeWatchFrame(type: string, object: TypedObject, json = jsonOf(object)): Buffer {
+  const writer = new WireWriter(json.length + envelopeBytes);
+  writer.raw(lengthPrefix, 0, lengthPrefix.length);
+  writeText(writer, 1, type);
+  const extension = writer.openField(2);
+  const raw = writer.openField(1);
+  writeEnvelope(writer, object, json);
+  writer.close(raw);
+  writer.close(extension);
+  const frame = writer.finish();
+  frame.writeUInt32BE(frame.length - lengthPrefix.length);
+  return frame;
 }

@@ -6,27 +6,49 @@ import { durationMs, errorMessageOf as textOf, isJsonNumber } from '@flotilla/ba
 import { parseJson } from '../schema/parse-json.ts';
 import type { ScalarType } from '../schema/schema.ts';
 import { goJson } from './go-json.ts';
+import { type JsonScanner, starts } from './json-scanner.ts';
 import { WireFormatError, type WireReader, wireTypes } from './wire-reader.ts';
 import type { WireWriter } from './wire-writer.ts';
 
 /**
  * The type of a leaf value. `strings` is a protobuf message whose only field (number 1) is a repeated string. In JSON
- * it is a plain list.
+ * it is a plain list. `fieldSet` is the embedded JSON of managed fields, which nobody compares byte by byte.
  */
-export type LeafType = ScalarType | 'strings';
+export type LeafType = ScalarType | 'strings' | 'fieldSet';
 
 export interface Leaf {
   readonly wireType: number;
   /** Reads a value at the reader's position and returns its JSON form. */
   read(reader: WireReader): unknown;
-  /** Writes a JSON value. An absent value is written as Go's zero value. */
-  write(writer: WireWriter, value: unknown): void;
+  /** Consumes the next JSON value, and writes it. Null is written as Go's zero value. */
+  readonly write: (writer: WireWriter, json: JsonScanner) => void;
 }
 
 const { varint, fixed64, bytes } = wireTypes;
 
-function writeNumber(writer: WireWriter, value: unknown): void {
+function writeNumber(writer: WireWriter, json: JsonScanner): void {
+  const value = json.value();
   writer.varint(isJsonNumber(value) ? value : 0);
+}
+
+function writeNumberField(writer: WireWriter, number: number, value: number | bigint): void {
+  writer.tag(number, varint);
+  writer.varint(value);
+}
+
+/** Returns the writer of a leaf that is a message, given the writer of its fields. Null gives an empty message. */
+function embedded(writeFields: Leaf['write']): Leaf['write'] {
+  return (writer, json) => {
+    const start = writer.open();
+    if (json.peek() === starts.null) json.skip();
+    else writeFields(writer, json);
+    writer.close(start);
+  };
+}
+
+function writeTextField(writer: WireWriter, json: JsonScanner, number = 1): void {
+  writer.tag(number, bytes);
+  json.copyString(writer);
 }
 
 /**
@@ -54,15 +76,11 @@ function readTime(reader: WireReader, { fractionDigits }: { readonly fractionDig
   return `${whole}.${String(nanos).padStart(9, '0').slice(0, fractionDigits)}Z`;
 }
 
-function writeTime(writer: WireWriter, value: unknown): void {
-  writer.embedded(() => {
-    if (typeof value !== 'string') return;
-    const fraction = /\.(\d{1,6})/.exec(value)?.[1] ?? '';
-    writer.varint(Number(fraction.padEnd(9, '0')));
-    writer.tag(2, varint);
-    writer.varint(Math.floor(Date.parse(value) / 1_000));
-    writer.tag(1, varint);
-  });
+function writeTime(writer: WireWriter, json: JsonScanner): void {
+  const text = String(json.value());
+  writeNumberField(writer, 1, Math.floor(Date.parse(text) / 1_000));
+  const fraction = /\.(\d{1,6})/.exec(text)?.[1];
+  if (fraction !== undefined) writeNumberField(writer, 2, Number(fraction.padEnd(9, '0')));
 }
 
 /**
@@ -75,11 +93,8 @@ function readDuration(reader: WireReader): string {
   return `${nanos / 1e9}s`;
 }
 
-function writeDuration(writer: WireWriter, value: unknown): void {
-  writer.embedded(() => {
-    writer.varint(Math.round((durationMs(String(value)) ?? 0) * 1e6));
-    writer.tag(1, varint);
-  });
+function writeDuration(writer: WireWriter, json: JsonScanner): void {
+  writeNumberField(writer, 1, Math.round((durationMs(String(json.value())) ?? 0) * 1e6));
 }
 
 function readIntOrString(reader: WireReader): number | string {
@@ -94,15 +109,14 @@ function readIntOrString(reader: WireReader): number | string {
   return isText ? text : number;
 }
 
-function writeIntOrString(writer: WireWriter, value: unknown): void {
-  writer.embedded(() => {
-    writer.text(typeof value === 'string' ? value : '');
-    writer.tag(3, bytes);
-    writeNumber(writer, value);
+function writeIntOrString(writer: WireWriter, json: JsonScanner): void {
+  if (json.peek() === starts.string) {
+    writeNumberField(writer, 1, 1);
+    writeTextField(writer, json, 3);
+  } else {
     writer.tag(2, varint);
-    writer.varint(typeof value === 'string' ? 1 : 0);
-    writer.tag(1, varint);
-  });
+    writeNumber(writer, json);
+  }
 }
 
 function readQuantity(reader: WireReader): string {
@@ -111,11 +125,10 @@ function readQuantity(reader: WireReader): string {
   return text;
 }
 
-function writeQuantity(writer: WireWriter, value: unknown): void {
-  writer.embedded(() => {
-    writer.text(typeof value === 'string' ? value : '0');
-    writer.tag(1, bytes);
-  });
+function writeQuantity(writer: WireWriter, json: JsonScanner): void {
+  if (json.peek() === starts.string) return writeTextField(writer, json);
+  writer.tag(1, bytes);
+  json.copyJson(writer);
 }
 
 function readJson(reader: WireReader): unknown {
@@ -128,12 +141,14 @@ function readJson(reader: WireReader): unknown {
   }
 }
 
-function writeJson(writer: WireWriter, value: unknown): void {
-  writer.embedded(() => {
-    if (value === undefined || value === null) return;
-    writer.text(goJson(value));
-    writer.tag(1, bytes);
-  });
+function writeJson(writer: WireWriter, json: JsonScanner): void {
+  writer.tag(1, bytes);
+  writer.text(goJson(json.value()));
+}
+
+function writeFieldSet(writer: WireWriter, json: JsonScanner): void {
+  writer.tag(1, bytes);
+  json.copyJson(writer);
 }
 
 function readTexts(reader: WireReader): string[] {
@@ -142,43 +157,37 @@ function readTexts(reader: WireReader): string[] {
   return texts;
 }
 
-function writeTexts(writer: WireWriter, value: unknown): void {
-  writer.embedded(() => {
-    for (const text of Array.isArray(value) ? value.toReversed() : []) {
-      writer.text(String(text));
-      writer.tag(1, bytes);
-    }
-  });
+function writeTexts(writer: WireWriter, json: JsonScanner): void {
+  if (json.enter(starts.array)) while (json.hasMore()) writeTextField(writer, json);
+}
+
+function writeBytes(writer: WireWriter, json: JsonScanner): void {
+  const value = json.value();
+  writer.text(typeof value === 'string' ? value : '', 'base64');
+}
+
+function writeBoolean(writer: WireWriter, json: JsonScanner): void {
+  writer.varint(json.peek() === starts.true ? 1 : 0);
+  json.skip();
 }
 
 export const leaves: Readonly<Record<LeafType, Leaf>> = {
-  string: {
-    wireType: bytes,
-    read: (reader) => reader.text(),
-    write: (writer, value) => writer.text(typeof value === 'string' ? value : ''),
-  },
-  bytes: {
-    wireType: bytes,
-    read: (reader) => reader.text('base64'),
-    write: (writer, value) => writer.text(typeof value === 'string' ? value : '', 'base64'),
-  },
-  boolean: {
-    wireType: varint,
-    read: (reader) => reader.varint() !== 0,
-    write: (writer, value) => writer.varint(value === true ? 1 : 0),
-  },
+  string: { wireType: bytes, read: (reader) => reader.text(), write: (writer, json) => json.copyString(writer) },
+  bytes: { wireType: bytes, read: (reader) => reader.text('base64'), write: writeBytes },
+  boolean: { wireType: varint, read: (reader) => reader.varint() !== 0, write: writeBoolean },
   int32: { wireType: varint, read: (reader) => reader.varint(), write: writeNumber },
   int64: { wireType: varint, read: (reader) => reader.int64(), write: writeNumber },
   double: {
     wireType: fixed64,
     read: (reader) => reader.double(),
-    write: (writer, value) => writer.double(isJsonNumber(value) ? Number(value) : 0),
+    write: (writer, json) => writer.double(Number(json.value())),
   },
-  quantity: { wireType: bytes, read: readQuantity, write: writeQuantity },
-  intOrString: { wireType: bytes, read: readIntOrString, write: writeIntOrString },
-  time: { wireType: bytes, read: (reader) => readTime(reader, { fractionDigits: 0 }), write: writeTime },
-  microTime: { wireType: bytes, read: (reader) => readTime(reader, { fractionDigits: 6 }), write: writeTime },
-  duration: { wireType: bytes, read: readDuration, write: writeDuration },
-  raw: { wireType: bytes, read: readJson, write: writeJson },
-  strings: { wireType: bytes, read: readTexts, write: writeTexts },
+  quantity: { wireType: bytes, read: readQuantity, write: embedded(writeQuantity) },
+  intOrString: { wireType: bytes, read: readIntOrString, write: embedded(writeIntOrString) },
+  time: { wireType: bytes, read: (reader) => readTime(reader, { fractionDigits: 0 }), write: embedded(writeTime) },
+  microTime: { wireType: bytes, read: (reader) => readTime(reader, { fractionDigits: 6 }), write: embedded(writeTime) },
+  duration: { wireType: bytes, read: readDuration, write: embedded(writeDuration) },
+  raw: { wireType: bytes, read: readJson, write: embedded(writeJson) },
+  fieldSet: { wireType: bytes, read: readJson, write: embedded(writeFieldSet) },
+  strings: { wireType: bytes, read: readTexts, write: embedded(writeTexts) },
 };

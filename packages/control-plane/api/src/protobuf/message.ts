@@ -9,10 +9,7 @@ export interface MessageField {
   readonly number: number;
   readonly shape: 'one' | 'list' | 'map';
   readonly type: FieldType;
-  /**
-   * Whether the field is a pointer in Go, so that an absent value differs from the zero value. Non-pointer fields are
-   * always written.
-   */
+  /** Whether the field is a pointer in Go, so that an absent value differs from the zero value. */
   readonly isPointer: boolean;
 }
 
@@ -26,10 +23,20 @@ export interface Message {
   layout: Layout | undefined;
 }
 
+/** A key in the JSON of a message. */
+export interface JsonKey {
+  /** The key's bytes, with its quotes. */
+  readonly quoted: Uint8Array;
+  readonly field: MessageField;
+  /** The field numbers of the inline structs that contain the field, outermost first. */
+  readonly inlines: readonly number[];
+}
+
 interface Layout {
-  /** The fields of the message, sorted by field number. */
+  /** The fields of the message, in the order of the struct. */
   readonly fields: readonly MessageField[];
   readonly byNumber: ReadonlyMap<number, MessageField>;
+  readonly keys: readonly JsonKey[];
 }
 
 const messages = new Map<string, Message>();
@@ -45,13 +52,22 @@ function messageOf(type: string): Message {
 export function messageLayout(message: Message): Layout {
   if (message.layout) return message.layout;
   const fields = message.union?.fields.map(messageField) ?? fieldsOf(message.type);
-  message.layout = { fields, byNumber: new Map(fields.map((field) => [field.number, field])) };
+  const byNumber = new Map(fields.map((field) => [field.number, field]));
+  message.layout = { fields, byNumber, keys: fields.flatMap(keysOf) };
   return message.layout;
+}
+
+const utf8 = new TextEncoder();
+
+function keysOf(field: MessageField): readonly JsonKey[] {
+  const { name, number, type } = field;
+  if (name !== '' || typeof type === 'string') return [{ quoted: utf8.encode(`"${name}"`), field, inlines: [] }];
+  return messageLayout(type).keys.map((key) => ({ ...key, inlines: [number, ...key.inlines] }));
 }
 
 function fieldsOf(type: string): readonly MessageField[] {
   const written = structFacts(splitStructName(type)).fields.filter(({ number }) => number > 0);
-  const fields = written.map(messageField).sort((a, b) => a.number - b.number);
+  const fields = written.map(messageField);
   return type === schemaType ? fields.map(withUnion) : fields;
 }
 
@@ -65,7 +81,7 @@ const shapes: Readonly<Record<string, MessageField['shape']>> = { '[]': 'list', 
 function messageField({ name, number, type, isPointer }: WrittenField): MessageField {
   const shape = shapes[type.slice(0, 2)];
   const inner = shape ? type.slice(2) : type;
-  return { name, number, shape: shape ?? 'one', type: fieldType(inner), isPointer };
+  return { name, number, shape: shape ?? 'one', type: name === 'fieldsV1' ? 'fieldSet' : fieldType(inner), isPointer };
 }
 
 /**

@@ -3,8 +3,8 @@
  * as a list or a boolean. JSON holds one of the alternatives directly, while protobuf uses a message with a field for
  * each alternative.
  */
-import { isRecord } from '@flotilla/base';
 import type { FieldFacts } from '../schema/facts.ts';
+import { starts } from './json-scanner.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -14,7 +14,8 @@ export interface Union {
   readonly fields: readonly WrittenField[];
   /** Converts the decoded fields of the message to the JSON value. */
   jsonOf(fields: Json): unknown;
-  fieldsOf(value: unknown): Json;
+  /** Returns the name of the field for a JSON value that begins with this byte. */
+  fieldOf(first: number): string;
 }
 
 /** The properties of a struct field that the protobuf codec needs. */
@@ -29,7 +30,7 @@ function schemaOrList(type: string, itemType: string): Union {
     type,
     fields: [schemaField(1), { name: 'list', number: 2, type: `[]${itemType}`, isPointer: false }],
     jsonOf: ({ schema = null, list }) => list ?? schema,
-    fieldsOf: (value) => (Array.isArray(value) ? { list: value } : { schema: value }),
+    fieldOf: (first) => (first === starts.array ? 'list' : 'schema'),
   };
 }
 
@@ -37,7 +38,7 @@ const schemaOrFlag: Union = {
   type: 'JSONSchemaPropsOrBool',
   fields: [{ name: 'allows', number: 1, type: 'boolean', isPointer: false }, schemaField(2)],
   jsonOf: ({ schema, allows = false }) => schema ?? allows,
-  fieldsOf: (value) => (isRecord(value) ? { allows: true, schema: value } : { allows: value }),
+  fieldOf: (first) => (first === starts.object ? 'schema' : 'allows'),
 };
 
 /** The union type of each JSON schema keyword that has one, by keyword. */

@@ -1,35 +1,26 @@
-/**
- * A low-level writer of the protobuf wire format that fills its buffer backwards. A message's length prefix can then be
- * written after its content, with no separate pass to measure or copy it. Callers must therefore write the last field
- * first, and each value before its tag.
- */
+/** A low-level writer of the protobuf wire format, into a buffer that grows. It knows nothing about schemas. */
 import { wireTypes } from './wire-reader.ts';
 
-const firstBytes = 1024;
+/** The length from which a native copy is faster than a loop. */
+const longCopyBytes = 64;
+const varintMaxBytes = 10;
 
 export class WireWriter {
-  #buffer = Buffer.allocUnsafe(firstBytes);
-  #start = firstBytes;
+  #buffer: Buffer;
+  #length = 0;
 
-  /** Bytes written so far. */
-  get length(): number {
-    return this.#buffer.length - this.#start;
+  constructor(expectedBytes: number) {
+    this.#buffer = Buffer.allocUnsafe(expectedBytes);
   }
 
-  /**
-   * Reserves `size` bytes in front of the written data and returns their offset. This may replace `#buffer` with a
-   * larger one.
-   */
-  #reserve(size: number): number {
-    if (size > this.#start) {
-      const larger = Buffer.allocUnsafe(2 * (this.#buffer.length + size));
-      const start = larger.length - this.length;
-      this.#buffer.copy(larger, start, this.#start);
+  /** Returns the buffer, with room for `size` more bytes. */
+  #withRoom(size: number): Buffer {
+    if (this.#length + size > this.#buffer.length) {
+      const larger = Buffer.allocUnsafe(2 * (this.#length + size));
+      this.#buffer.copy(larger, 0, 0, this.#length);
       this.#buffer = larger;
-      this.#start = start;
     }
-    this.#start -= size;
-    return this.#start;
+    return this.#buffer;
   }
 
   tag(number: number, wireType: number): void {
@@ -38,54 +29,78 @@ export class WireWriter {
 
   /** Writes an integer as a varint. A negative integer takes ten bytes, as in Go. */
   varint(value: number | bigint): void {
-    if (typeof value === 'bigint' || value < 0) return this.#long(value);
-    let at = this.#reserve(varintSize(value));
-    let rest = value;
-    for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) this.#buffer[at++] = (rest % 0x80) + 0x80;
-    this.#buffer[at] = rest;
+    const buffer = this.#withRoom(varintMaxBytes);
+    if (typeof value === 'number' && value >= 0) this.#length = putVarint(buffer, this.#length, value);
+    else this.#long(BigInt.asUintN(64, BigInt(value)));
   }
 
-  #long(value: number | bigint): void {
-    let rest = BigInt.asUintN(64, BigInt(value));
-    let at = this.#reserve(Math.ceil(rest.toString(2).length / 7));
-    for (; rest >= 0x80n; rest >>= 7n) this.#buffer[at++] = Number(rest & 0x7fn) + 0x80;
-    this.#buffer[at] = Number(rest);
+  #long(value: bigint): void {
+    let rest = value;
+    for (; rest >= 0x80n; rest >>= 7n) this.#buffer[this.#length++] = Number(rest & 0x7fn) + 0x80;
+    this.#buffer[this.#length++] = Number(rest);
   }
 
   double(value: number): void {
-    const at = this.#reserve(8);
-    this.#buffer.writeDoubleLE(value, at);
+    this.#length = this.#withRoom(8).writeDoubleLE(value, this.#length);
   }
 
   text(value: string, encoding: 'utf8' | 'base64' = 'utf8'): void {
     const size = Buffer.byteLength(value, encoding);
-    const at = this.#reserve(size);
-    this.#buffer.write(value, at, encoding);
     this.varint(size);
+    this.#withRoom(size).write(value, this.#length, encoding);
+    this.#length += size;
   }
 
-  /** Writes bytes without a length prefix or a tag. */
-  raw(value: Uint8Array): void {
-    const at = this.#reserve(value.length);
-    this.#buffer.set(value, at);
+  /** Writes a part of `source` with its length prefix. */
+  bytes(source: Buffer, start: number, end: number): void {
+    this.varint(end - start);
+    this.raw(source, start, end);
   }
 
-  /** Writes a message field with its tag and length. The callback `content` writes the fields of the message. */
-  message(number: number, content: () => void): void {
-    this.embedded(content);
+  /** Writes a part of `source` without a length prefix. */
+  raw(source: Buffer, start: number, end: number): void {
+    const buffer = this.#withRoom(end - start);
+    const shift = this.#length - start;
+    if (end - start >= longCopyBytes) source.copy(buffer, this.#length, start, end);
+    else for (let at = start; at < end; at++) buffer[at + shift] = source[at] ?? 0;
+    this.#length += end - start;
+  }
+
+  /** Starts an embedded message after its tag. Returns the offset of its content, for `close`. */
+  open(): number {
+    this.varint(0);
+    return this.#length;
+  }
+
+  /** Starts a field that holds a message. Returns the offset of its content, for `close`. */
+  openField(number: number): number {
     this.tag(number, wireTypes.bytes);
+    return this.open();
   }
 
-  /** Writes a message with its length prefix but without a tag. */
-  embedded(content: () => void): void {
-    const before = this.length;
-    content();
-    this.varint(this.length - before);
+  /** Ends the message that was opened last. Its content moves if its length needs more than the one reserved byte. */
+  close(start: number): void {
+    const size = this.#length - start;
+    if (size >= 0x80) {
+      const extra = varintSize(size) - 1;
+      this.#withRoom(extra).copyWithin(start + extra, start, this.#length);
+      this.#length += extra;
+    }
+    putVarint(this.#buffer, start - 1, size);
   }
 
   finish(): Buffer {
-    return this.#buffer.subarray(this.#start);
+    return this.#buffer.subarray(0, this.#length);
   }
+}
+
+/** Writes a natural number at an offset, and returns the offset after it. */
+function putVarint(buffer: Buffer, start: number, value: number): number {
+  let at = start;
+  let rest = value;
+  for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) buffer[at++] = (rest % 0x80) + 0x80;
+  buffer[at] = rest;
+  return at + 1;
 }
 
 function varintSize(value: number): number {

@@ -1,5 +1,5 @@
 /**
- * Encodes a list in the negotiated shape and format. The objects are parsed, converted and encoded one group at a time,
+ * Encodes a list in the negotiated shape and format. The objects are converted and encoded one group at a time,
  * so the cost of a step doesn't depend on the length of the list.
  */
 import { stringifyExactJson } from '@flotilla/base';
@@ -50,8 +50,8 @@ async function protobufList(
   function* encodeItems(): Generator<void, void> {
     for (const group of groupsOf(versions, sizeOfVersion)) {
       if (items.length > 0) yield;
-      const objects = group.map((version) => objectIn(rendering.kind, version));
-      items.push(encodeProtobufItems(type, rendering.shape === 'metadata' ? objects.map(metadataOnly) : objects));
+      const objects = group.map((version) => bytesIn(rendering.kind, version));
+      items.push(encodeProtobufItems(type, objects));
     }
   }
   // The size of the JSON stands in for that of the protobuf until the listener counts the finished response.

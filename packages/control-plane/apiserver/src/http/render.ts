@@ -8,6 +8,8 @@ import {
   type Table,
   servedColumns,
   buildTable,
+  encodeProtobuf,
+  encodeWatchFrame,
 } from '@flotilla/api';
 import type { WatchItem } from '../cache/cache-event.ts';
 import { sharedFrame } from '../cache/shared-frames.ts';
@@ -28,13 +30,21 @@ export interface Rendering extends Negotiated {
 
 /**
  * Encodes a single object as a response body.
- * @param bytes the object's JSON, if it is already available. It is sent unchanged when the client wants plain JSON.
+ * @param bytes the object's JSON, if it is already available. It then needs no parsing, except for a table.
  */
 export function renderObject(rendering: Rendering, objectOf: () => KubeObject, bytes?: Buffer): Body {
   if (bytes && rendering.shape === 'object' && rendering.format === json) return [bytes, newline];
+  if (bytes && rendering.format === protobuf) return encodeProtobuf(itemType(rendering), bytes);
   const object = objectOf();
   const { resourceVersion } = object.metadata;
   return rendering.format.encode(shaped(rendering, object, { resourceVersion }, true));
+}
+
+const metadataType = { kind: 'PartialObjectMetadata', apiVersion: 'meta.k8s.io/v1' };
+
+/** Returns the type in which one object is sent. The protobuf encoder skips what that type lacks. */
+function itemType({ kind, shape }: Pick<Rendering, 'kind' | 'shape'>): typeof metadataType {
+  return shape === 'object' ? kind : metadataType;
 }
 
 const newline = Buffer.from('\n');
@@ -66,7 +76,9 @@ export function renderWatchOutput(rendering: Rendering, output: WatchOutput, isF
   if (isAsStored) return [heads[type], version.bytes, eventEnd];
   const resourceVersion = String(version.revision);
   const frame = (): Buffer =>
-    format.frame(type, shaped(rendering, objectIn(kind, version), { resourceVersion }, isFirst));
+    format === protobuf
+      ? encodeWatchFrame(type, itemType(rendering), bytesIn(kind, version))
+      : format.frame(type, shaped(rendering, objectIn(kind, version), { resourceVersion }, isFirst));
   // A Table frame cannot be shared between watchers, because it depends on the watch's `includeObject` option and on
   // whether it is the first event.
   if (shape === 'table') return [frame()];
@@ -89,7 +101,7 @@ export function bookmarkObject(
     creationTimestamp: null,
     ...(initialEventsEnd && { annotations: { 'k8s.io/initial-events-end': 'true' } }),
   };
-  const type = shape === 'object' ? kind : { kind: 'PartialObjectMetadata', apiVersion: 'meta.k8s.io/v1' };
+  const type = itemType(rendering);
   const object = { kind: type.kind, apiVersion: type.apiVersion, metadata };
   if (shape !== 'table') return object;
   // A Table has no annotations, so a row without values carries the annotation, whatever `includeObject` says.
@@ -111,7 +123,7 @@ function shaped(rendering: Rendering, object: KubeObject, metadata: ListMeta, wi
 }
 
 export function metadataOnly({ metadata }: KubeObject): KubeObject {
-  return { kind: 'PartialObjectMetadata', apiVersion: 'meta.k8s.io/v1', metadata };
+  return { ...metadataType, metadata };
 }
 
 export function table(

@@ -35,7 +35,8 @@ async function storeObjects(
   fields: object,
   { namespace = 'default', bytes = 4000 } = {},
 ): Promise<void> {
-  const annotations = { [mark]: 'x'.repeat(bytes) };
+  // The protobuf encoder parses only strings with escapes, so the line feed lets its work be counted too.
+  const annotations = { [mark]: `${mark}\n`.padEnd(bytes, 'x') };
   for (let first = 0; first < count; first += 25) {
     const success = names.slice(first, first + 25).map((name) => {
       const value = JSON.stringify({ ...fields, metadata: { name, namespace, annotations } });
