@@ -22,7 +22,7 @@ run() {
       install kubernetes upstream etcd
       "$NODE24" bench/dist/kubernetes/main.js ;;
     api) ## the API server beside kube-apiserver
-      install kubernetes upstream etcd
+      install kubernetes upstream etcd client-go
       "$NODE24" bench/dist/api/main.js ;;
     api-stalls) ## how long the most expensive requests block the API server's event loop
       "$NODE24" bench/dist/api/longest-turn.js ;;

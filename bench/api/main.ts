@@ -1,7 +1,7 @@
 /**
  * The entry point of `make bench NAME=api [RUNS=5] [SECONDS=2]`. It compares Flotilla's API server with kube-apiserver under
  * the same load of 1 KB objects, in alternating rounds, and prints each result with the ratio between the two. The
- * arguments `memory`, `pods`, `calls`, `watches` and `access` select parts of the benchmark. For a fair comparison,
+ * arguments `memory`, `pods`, `calls`, `watches`, `access` and `client-go` select parts of the benchmark. For a fair comparison,
  * managed fields, validation and authorization are enabled on both servers.
  */
 import { loadavg } from 'node:os';
@@ -12,6 +12,7 @@ import { enterOwnNetwork } from '../kubernetes/control-planes.ts';
 import { describeMachine } from '../report.ts';
 import { pairwiseRatios, summarizeSamples } from '../statistics.ts';
 import { measureAccess } from './access.ts';
+import { measureClientGo } from './client-go.ts';
 import type { Connection } from './connection.ts';
 import { checked, fill, measureCallRate } from './load.ts';
 import { measureObjectMemory, measurePodMemory } from './memory.ts';
@@ -22,7 +23,7 @@ import { keepPrintedResults, printResult } from './printed-results.ts';
 const runs = Number(process.env['RUNS'] ?? 5);
 const seconds = Number(process.env['SECONDS'] ?? 2);
 const parts = process.argv.slice(2);
-const wants = (part: 'memory' | 'pods' | 'calls' | 'watches' | 'access'): boolean =>
+const wants = (part: 'memory' | 'pods' | 'calls' | 'watches' | 'access' | 'client-go'): boolean =>
   parts.length === 0 || parts.includes(part);
 const text = 'x'.repeat(1_000);
 const listed = 5_000;
@@ -110,4 +111,9 @@ printResult('| row | Flotilla | Kubernetes | ratio | goal |\n| --- | ---: | ---:
 if (wants('memory')) await measureObjectMemory(text);
 if (wants('pods')) await measurePodMemory();
 if (wants('calls') || wants('watches') || wants('access')) await withScope(measureSpeed);
+if (wants('client-go'))
+  await withScope(async (scope) => {
+    const { ours, real } = (await startSides(scope)).plain;
+    await measureClientGo([ours, real], runs);
+  });
 if (parts.length === 0) keepPrintedResults(machine);

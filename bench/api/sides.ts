@@ -15,6 +15,8 @@ export interface ApiSide {
   readonly name: string;
   /** The process ID of the API server. */
   readonly pid: number;
+  /** The path of an administrator's kubeconfig. */
+  readonly kubeconfig: string;
   /** The URL path of the collection that the benchmark reads and writes. */
   readonly path: string;
   /** Returns the JSON of an object for the collection at `path`, with the given name and with `text` as its data. */
@@ -44,9 +46,9 @@ export interface Sides {
 export async function startSides(scope: Teardown): Promise<Sides> {
   const alone = { apiServers: 1, schedulers: 0, controllers: 0, kubelets: 0 };
   const cluster = await startCluster(scope, { ...alone, storeTls: false });
-  const ours = { pid: cluster.pidOf('apiserver-1'), options: await readConnectionOptions(cluster.kubeconfig) };
+  const ours = await placeOf(cluster.pidOf('apiserver-1'), cluster);
   const peer = await startKubernetes(scope, { members: 3, isApiServerOnly: true });
-  const real = { pid: peer.processes().at(-1)?.pid ?? 0, options: await readConnectionOptions(peer.kubeconfig) };
+  const real = await placeOf(peer.processes().at(-1)?.pid ?? 0, peer);
   const pairOf = (kind: typeof configMap): Pair => ({
     ours: side('Flotilla', kind, ours),
     real: side('Kubernetes', kind, real),
@@ -73,13 +75,23 @@ const customKind = {
 
 interface Place {
   readonly pid: number;
+  readonly kubeconfig: string;
   readonly options: ConnectionOptions;
 }
 
-function side(name: string, { apiVersion, kind, path }: typeof customKind, { pid, options }: Place): ApiSide {
+async function placeOf(pid: number, { kubeconfig }: Pick<Place, 'kubeconfig'>): Promise<Place> {
+  return { pid, kubeconfig, options: await readConnectionOptions(kubeconfig) };
+}
+
+function side(
+  name: string,
+  { apiVersion, kind, path }: typeof customKind,
+  { pid, kubeconfig, options }: Place,
+): ApiSide {
   return {
     name,
     pid,
+    kubeconfig,
     path,
     body: (named, text) => JSON.stringify({ apiVersion, kind, metadata: { name: named }, data: { text } }),
     connect: () => Connection.open(options),

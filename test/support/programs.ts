@@ -20,6 +20,7 @@ import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
  */
 export const goPackages = {
   apimachinery: './apimachinery',
+  'client-go': './client-go',
   'controller-runtime': './controller',
   envtest: './envtest',
   recipes: './recipes',

@@ -38,7 +38,9 @@ function kubernetesVersion(): string {
 
 function buildGo(program: GoProgram, path: string): void {
   const flags = `-ldflags=-s -w -X k8s.io/component-base/version.gitVersion=${kubernetesVersion()}`;
-  run('go', [...(program === 'envtest' ? ['test', '-c'] : ['build']), flags, '-o', path, goPackages[program]]);
+  // The settings are those of `installUpstream`, so that Go's cache shares Kubernetes' packages between the two.
+  const go = ['CGO_ENABLED=0', 'go', ...(program === 'envtest' ? ['test', '-c'] : ['build'])];
+  run('env', [...go, '-gcflags=all=-dwarf=false', flags, '-o', path, goPackages[program]]);
 }
 
 /**
