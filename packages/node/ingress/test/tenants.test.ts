@@ -206,9 +206,9 @@ t.test(
   'a retried request stays with its Service, even if another namespace has taken over the host since the first attempt',
   async (t) => {
     let dials = 0;
-    const { client, create, start } = await openCluster(t, async () => {
+    const { create, share, start } = await openCluster(t, async () => {
       if (++dials > 1) return;
-      await client.resource(ingresses).delete({ namespace: 'shop', name: 'shop' });
+      await share('shop.example=evil');
       await until(() => ask('shop.example/'), { equals: 'evil' });
       throw new Error('the connection timed out');
     });
@@ -235,7 +235,7 @@ t.test(
 t.test(
   'a namespace cannot take over a host by editing an older Ingress, even while no ingress controller is running',
   async (t) => {
-    const { client, create, edit, start, recorded } = await openCluster(t);
+    const { create, edit, start, recorded } = await openCluster(t);
     await create('evil', 'old', { rules: [rule('evil.example')] });
     await create('shop', 'shop', { rules: [rule('shop.example')] });
     const first = await start();
@@ -245,12 +245,33 @@ t.test(
     const controllers = await Promise.all([start(), start()]);
     await until(() => recorded('evil'), { equals: '2 shop.example\n' });
     for (const { ask } of controllers) t.equal(await ask('shop.example/'), 'shop');
-
-    await client.resource(ingresses).delete({ namespace: 'shop', name: 'shop' });
-    await until(async () => (await recorded('shop')) === undefined);
-    for (const { ask } of controllers) await until(() => ask('shop.example/'), { equals: 'evil' });
   },
 );
+
+for (const [owned, awaited] of [
+  ['shop.example', 'shop.example'],
+  ['*.example', 'shop.example'],
+  ['shop.example', '*.example'],
+] as const)
+  t.test(`a namespace that recreates its Ingress for ${owned} keeps it from a later rule for ${awaited}`, async (t) => {
+    const { client, create, start, recorded } = await openCluster(t);
+    const remove = (namespace: Name) => client.resource(ingresses).delete({ namespace, name: namespace });
+    await create('shop', 'shop', { rules: [rule(owned)] });
+    await create('evil', 'evil', { rules: [rule(awaited)] });
+    const { ask } = await start();
+    await until(async () => (await recorded('evil')) !== undefined);
+    await remove('shop');
+    await until(async () => (await ask('shop.example/')) !== 'shop');
+    t.equal(await ask('shop.example/'), awaited === '*.example' ? 'evil' : '404');
+    await create('shop', 'shop', { rules: [rule(owned), rule('shop.test')] });
+    await until(() => ask('shop.test/'), { equals: 'shop' });
+    t.equal(await ask('shop.example/'), 'shop');
+
+    await Promise.all([remove('shop'), remove('evil')]);
+    await until(async () => (await recorded('shop')) === undefined);
+    await create('admin', 'admin', { rules: [rule('shop.example')] });
+    await until(() => ask('shop.example/'), { equals: 'admin' });
+  });
 
 t.test('an administrator can share, reassign and reserve hosts with an annotation on the IngressClass', async (t) => {
   const { create, share, start, told } = await openCluster(t);

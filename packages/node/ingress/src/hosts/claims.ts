@@ -10,6 +10,9 @@
  *     apps   *.example.com      2   overlaps the claim of shop
  *     blog   blog.example.com   3   overlaps the claim of apps
  *
+ * A claim outlives its last rule while a later overlapping claim of another namespace exists. Otherwise, a namespace
+ * could wait for a host, and would get it for good when the owner deletes and recreates an Ingress.
+ *
  * No clock is involved, so all controllers compute the same positions from the same objects.
  */
 import type { Ingress } from '@flotilla/api';
@@ -26,6 +29,8 @@ export interface Claim {
    * wildcard. Lower means earlier. Undefined until a position has been persisted.
    */
   readonly position: number | undefined;
+  /** True if no Ingress of the namespace uses the host any more. */
+  readonly isUnused?: true;
 }
 
 /**
@@ -85,12 +90,45 @@ export function orderedClaims(ingresses: readonly Ingress[], records: HostRecord
       claims.set(`${namespace} ${host}`, { namespace, host, position: records.get(namespace)?.get(host) });
   }
   const last = Number.MAX_SAFE_INTEGER;
-  return [...claims.values()].sort((a, b) => (a.position ?? last) - (b.position ?? last));
+  const all = [...claims.values(), ...contestedUnusedClaims(claims, records)];
+  return all.sort((a, b) => (a.position ?? last) - (b.position ?? last));
 }
 
 /**
- * Returns the records to persist next, which store the order in which namespaces claimed hosts. Unused hosts are
- * removed, and new claims get a position in that order. A claim gets its position only after all earlier overlapping
+ * Returns the recorded claims that have no rule left, and that a later recorded claim of another namespace overlaps.
+ * @param used the claims that have a rule, by namespace and host
+ */
+function contestedUnusedClaims(used: ReadonlyMap<string, Claim>, records: HostRecords): readonly Claim[] {
+  const [byHost, byWildcard] = [new Map<string, Claim[]>(), new Map<string, Claim[]>()];
+  const add = (index: Map<string, Claim[]>, key: string, claim: Claim): void =>
+    void (index.get(key)?.push(claim) ?? index.set(key, [claim]));
+  for (const claim of used.values()) {
+    add(byHost, claim.host, claim);
+    add(byWildcard, wildcardFor(claim.host), claim);
+  }
+  return [...records].flatMap(([namespace, record]) =>
+    [...record].flatMap(([host, position]): readonly Claim[] => {
+      if (used.has(`${namespace} ${host}`)) return [];
+      const isRival = (other: Claim): boolean => other.namespace !== namespace && (other.position ?? 0) > position;
+      const isContested = overlapping(host, { byHost, byWildcard }).some((claims) => claims.some(isRival));
+      return isContested ? [{ namespace, host, position, isUnused: true }] : [];
+    }),
+  );
+}
+
+/** Returns the entries for the claims that overlap a host, from indexes by host and by the wildcard that matches it. */
+function overlapping<T>(
+  host: string,
+  { byHost, byWildcard }: Readonly<Record<'byHost' | 'byWildcard', ReadonlyMap<string, T>>>,
+): readonly T[] {
+  const wildcard = wildcardFor(host);
+  const entries = host === wildcard ? [byWildcard.get(host)] : [byHost.get(host), byHost.get(wildcard)];
+  return entries.filter((entry) => entry !== undefined);
+}
+
+/**
+ * Returns the records to persist next, which store the order in which namespaces claimed hosts. Hosts without a
+ * claim are removed, and new claims get a position in that order. A claim gets its position only after all earlier overlapping
  * claims have been persisted. Otherwise a controller that wrote only the later record and then stopped would reverse
  * the order of the claims.
  */
@@ -101,8 +139,7 @@ export function nextRecords(claims: readonly Claim[]): HostRecords {
   for (const claim of claims) {
     const { namespace, host } = claim;
     const wildcard = wildcardFor(host);
-    const overlapped = host === wildcard ? [byWildcard.get(host)] : [byHost.get(host), byHost.get(wildcard)];
-    const queues = overlapped.filter((queue) => queue !== undefined);
+    const queues = overlapping(host, { byHost, byWildcard });
     const mustWait = queues.some(({ unrecorded }) => unrecorded.size > Number(unrecorded.has(namespace)));
     const position = claim.position ?? (mustWait ? undefined : Math.max(0, ...queues.map(({ last }) => last)) + 1);
     const record = records.get(namespace) ?? new Map<string, number>();

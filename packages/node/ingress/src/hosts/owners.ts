@@ -57,7 +57,7 @@ export function readSharedHosts(classes: readonly IngressClass[]): SharedHosts {
  * @param claims all host claims, as returned by `orderedClaims`
  */
 export function hostOwners(claims: readonly Claim[], shared: SharedHosts['namespaces'] = new Map()): HostOwners {
-  const owners = new Map<string, string>();
+  const owners = new Map<string, Claim>();
   const isListed = (namespace: string, key: string): boolean =>
     shared.get(key)?.has(namespace) === true || shared.get(key)?.has('*') === true;
   /**
@@ -66,22 +66,26 @@ export function hostOwners(claims: readonly Claim[], shared: SharedHosts['namesp
    */
   const mayTake = (namespace: string, key: string): boolean => {
     const wildcard = wildcardFor(key);
-    return shared.has(wildcard) ? isListed(namespace, wildcard) : (owners.get(wildcard) ?? namespace) === namespace;
+    return shared.has(wildcard)
+      ? isListed(namespace, wildcard)
+      : (owners.get(wildcard)?.namespace ?? namespace) === namespace;
   };
-  for (const { namespace, host } of claims)
-    if (!owners.has(host) && mayTake(namespace, host)) owners.set(host, namespace);
+  for (const claim of claims)
+    if (!owners.has(claim.host) && mayTake(claim.namespace, claim.host)) owners.set(claim.host, claim);
 
   return {
     refusal(namespace, host) {
       const key = hostKey(host);
-      if (shared.has(key) ? isListed(namespace, key) : owners.get(key) === namespace) return undefined;
+      if (shared.has(key) ? isListed(namespace, key) : owners.get(key)?.namespace === namespace) return undefined;
       const decisive = shared.has(key) || owners.has(key) ? key : wildcardFor(key);
       const subject = host === anyHost ? 'Requests for hosts that no rule names belong' : `The host ${host} belongs`;
       const through = decisive === key ? '' : ` through the wildcard ${wildcardFor(host)}`;
       const annotation = `the IngressClass's annotation ${sharedHostsAnnotation}`;
       if (shared.has(decisive))
         return `${subject} to other namespaces${through}. An administrator can add ${namespace} to them in ${annotation}`;
-      const owner = owners.get(decisive);
+      const { namespace: owner, isUnused } = owners.get(decisive) ?? {};
+      if (isUnused)
+        return `${subject} to namespace ${owner}${through}, which has deleted its rule. To take over, remove this rule and add it again later, or have an administrator add ${host || '*'}=${namespace} to ${annotation}`;
       const entry = `${host || '*'}=${owner},${namespace}`;
       return `${subject} to namespace ${owner}${through}. To share, an administrator can add ${entry} to ${annotation}`;
     },
