@@ -92,11 +92,6 @@ export interface MachineSpecOptions extends Pick<ClusterSpec, 'stateDirectory'> 
   readonly config?: MachineConfig;
 }
 
-/** containerd reads the CNI configuration itself, so only the sandbox can ignore it. */
-export function ignoresCni(record: MachineRecord): boolean {
-  return record.ignoresCni === true && record.runtime.type === 'sandbox';
-}
-
 export function machineSpec(record: MachineRecord, options: MachineSpecOptions): MachineSpec {
   const { nodeName: name, address, settings } = record;
   const { stateDirectory, servers, ownNames, datastore, config = defaultMachineConfig() } = options;
@@ -150,7 +145,7 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
     dnsAddress: ipAddressIn(serviceCidr, serviceOffsets.dns),
     interface: record.interface,
     externalAddresses,
-    ignoresCni: ignoresCni(record),
+    ignoresCni: record.ignoresCni === true,
     virtualAddress,
     metricsPorts: {
       [`scheduler-${name}`]: metricsPorts.scheduler,

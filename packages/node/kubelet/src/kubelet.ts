@@ -159,6 +159,8 @@ export interface KubeletOptions {
    * only after this file exists. Default: pods do not wait.
    */
   readonly policiesLoadedFile?: string | undefined;
+  /** containerd's CNI directory, if pods may get their network only from the kubelet's own file there. */
+  readonly guardedCniDirectory?: string | undefined;
   /**
    * Returns the API servers that serve the cluster's shared images, and the kubelet's current credential for them.
    * Default: shared images are not used.
@@ -423,6 +425,7 @@ function managePods(
     seccompDefault: options.seccompDefault ?? kubeletDefaults.seccompDefault,
     allowedUnsafeSysctls,
     policiesLoadedFile: options.policiesLoadedFile,
+    guardedCniDirectory: options.guardedCniDirectory,
     registryProxy: options.registryProxy,
     sharedImages: options.imageServers && createSharedImages(client, options.imageServers),
     admission: createPodAdmission({

@@ -142,6 +142,11 @@ export const kubeletOptions = {
     placeholder: 'DIRECTORY',
     help: 'Directory of the CNI configuration, read at startup (sandbox runtime on its own machine); empty disables CNI',
   },
+  'own-pod-network': {
+    kind: 'boolean',
+    default: false,
+    help: "Use no other program's CNI configuration; with containerd, start no pod that would get its network from one",
+  },
   'cni-bin-dir': { kind: 'list', default: ['/opt/cni/bin', '/usr/lib/cni'], help: 'Directories of the CNI plugins' },
   'tls-cert-file': { kind: 'string', help: 'Serving certificate', placeholder: 'FILE' },
   'tls-private-key-file': { kind: 'string', help: 'Private key for --tls-cert-file', placeholder: 'FILE' },

@@ -81,6 +81,7 @@ export interface PodManagerOptions {
   readonly seccompDefault: boolean;
   readonly allowedUnsafeSysctls: readonly string[];
   readonly policiesLoadedFile: string | undefined;
+  readonly guardedCniDirectory?: string | undefined;
   readonly sharedImages: SharedImages | undefined;
   readonly registryProxy?: string | undefined;
   readonly admission: PodAdmission;

@@ -14,6 +14,7 @@ export interface NetworkFlags {
   readonly 'pod-routes': string;
   readonly 'private-ports': readonly string[];
   readonly 'cni-conf-dir': string;
+  readonly 'own-pod-network': boolean;
   readonly 'cni-bin-dir': readonly string[];
   readonly 'sandbox-namespaces': number | undefined;
   readonly 'stop-pods-on-exit': boolean;
@@ -41,7 +42,7 @@ export function chooseNetwork(flags: NetworkFlags, allocated?: string): NetworkC
   const isReached = ipFamilyOf(nodeAddress) === 'IPv4' && !isWithin(nodeAddress, ['127.0.0.0/8']);
   const ownsMachine = process.getuid?.() === 0 && flags['sandbox-namespaces'] === undefined && isReached;
   const usesMachine = ownsMachine && runtime === 'sandbox';
-  const hasPlugins = ownsMachine && cniConfigFile(configDirectory) !== undefined;
+  const hasPlugins = ownsMachine && !flags['own-pod-network'] && cniConfigFile(configDirectory) !== undefined;
   const isManaged = allocated !== undefined && ownsMachine && !hasPlugins;
   const cni = usesMachine && hasPlugins ? { configDirectory, pluginDirectories: flags['cni-bin-dir'] } : undefined;
   const setsRoutes = wanted === 'auto' ? isManaged || (usesMachine && !hasPlugins) : wanted !== 'none';

@@ -13,6 +13,7 @@ const defaults: Flags = {
   'pod-routes': 'auto',
   'private-ports': ['10250', '53'],
   'cni-conf-dir': '/nonexistent',
+  'own-pod-network': false,
   'cni-bin-dir': ['/opt/cni/bin'],
   'sandbox-namespaces': undefined,
   'stop-pods-on-exit': false,
@@ -56,6 +57,18 @@ t.test(
       ['a machine with containerd', containerd, allocated, { routes: { ...managed, linkMaker: 'ptp' } }],
       ['containerd with its own network', containerd, undefined, {}],
       ['containerd with plugins', { ...containerd, ...plugins }, allocated, {}],
+      [
+        'containerd with unwanted plugins',
+        { ...containerd, ...plugins, 'own-pod-network': true },
+        allocated,
+        { routes: { ...managed, linkMaker: 'ptp' } },
+      ],
+      [
+        'the sandbox with unwanted plugins',
+        { ...plugins, 'own-pod-network': true },
+        allocated,
+        { usesMachine: true, routes: managed },
+      ],
       ['the process runtime', { runtime: 'process' }, undefined, {}],
       ['the sandbox with plugins', plugins, allocated, { usesMachine: true, cni }],
       [

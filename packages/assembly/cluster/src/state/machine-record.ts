@@ -36,8 +36,8 @@ export interface MachineRecord {
   readonly externalAddresses?: readonly string[];
   readonly runtime: { readonly type: 'sandbox' } | { readonly type: 'containerd'; readonly endpoint: string };
   /**
-   * Keeps the sandbox from using a CNI configuration that it finds on the machine. False after `--cni-plugins`, and
-   * absent in a record that is older than that flag, until the sandbox machine's next start.
+   * Keeps pods from getting their network from another CNI configuration on the machine. False after `--cni-plugins`, and
+   * absent in a record that is older than that flag, until the machine's next start.
    */
   readonly ignoresCni?: boolean;
   readonly settings: ClusterSettings;

@@ -123,6 +123,14 @@ void t.test(
       await run(line);
       t.notOk(calls.has('cni'), line);
     }
+    for (const [line, guardedCniDirectory] of [
+      ['--runtime=containerd --own-pod-network', '/etc/cni/net.d'],
+      ['--runtime=sandbox --own-pod-network', undefined],
+      ['--runtime=containerd', undefined],
+    ] as const) {
+      await run(line);
+      hasFields(t, options('kubelet'), { guardedCniDirectory });
+    }
   },
 );
 

@@ -103,7 +103,7 @@ export function extendKubelet(input: MachineInput): Addition<PlannedKubeletOptio
     'cluster-state-dir': state.root,
     'cluster-dns': [dnsAddress],
     'pod-cidr': 'auto',
-    ...(input.spec.ignoresCni && { 'cni-conf-dir': '' }),
+    ...(input.spec.ignoresCni && { 'own-pod-network': true }),
     ...(network.podCidr !== undefined && { 'cluster-cidr': [network.podCidr] }),
     // The DNS port is made private because the DNS server would otherwise be an open resolver on a machine with a
     // public address.

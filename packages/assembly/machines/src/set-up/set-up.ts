@@ -45,7 +45,6 @@ import {
 } from './firewall-advice.ts';
 import { checkInit } from './init.ts';
 import { checkJoin, checkSharedSettings, claimFile, obtainCredentials, withLearner } from './join.ts';
-import { ignoresCni } from '../spec.ts';
 import { labelServer } from '../clients/server-label.ts';
 import { undoSetUp } from './leave.ts';
 import * as preflight from './preflight.ts';
@@ -244,7 +243,7 @@ async function complete(options: SetUpOptions): Promise<void> {
   const node = {
     kubeconfig: state.kubeconfigOf(nodeCredentialId),
     nodeName: record.nodeName,
-    ignoresCni: ignoresCni(record),
+    ignoresCni: record.ignoresCni === true,
     signal,
     waits,
   };

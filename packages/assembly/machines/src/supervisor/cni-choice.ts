@@ -4,12 +4,12 @@ import { type MachineRecord, type StateDirectory, writeMachineRecord } from '@fl
 import { cniConfigFile } from '@flotilla/network';
 
 /**
- * Records that a sandbox machine without a CNI configuration ignores any that appears later.
+ * Records that a machine without a foreign CNI configuration uses none that appears later.
  * @throws OperatingError `PREFLIGHT_FAILED` if the machine has one. Using it would leave the pods without their firewall
  *   rules, and ignoring it would cut off a cluster that depends on those plugins, so a person must choose.
  */
 export function settleCniChoice(state: StateDirectory, record: MachineRecord, cniDirectory: string): void {
-  if (record.ignoresCni !== undefined || record.runtime.type !== 'sandbox') return;
+  if (record.ignoresCni !== undefined) return;
   const file = cniConfigFile(cniDirectory);
   if (file === undefined) return writeMachineRecord(state, { ...record, ignoresCni: true });
   throw new OperatingError(

@@ -305,12 +305,12 @@ t.test("a worker's spec has no server role and no administrator, and adds nothin
   t.strictSame([externalAddresses, discoversReplicas], [[], true]);
 });
 
-t.test("a machine's sandbox uses the CNI configuration on its disk only if its record allows that", async (t) => {
-  const directoryOf = (fields: Partial<MachineRecord>) =>
+t.test('a machine uses the CNI configuration on its disk only if its record allows that', async (t) => {
+  const flagOf = (fields: Partial<MachineRecord>) =>
     (planMachine({ ...workerRecord, ...fields }).find('kubelet')?.options as Record<string, unknown> | undefined)?.[
-      'cni-conf-dir'
+      'own-pod-network'
     ];
-  t.equal(directoryOf({ ignoresCni: true }), '');
-  t.equal(directoryOf({}), undefined);
-  t.equal(directoryOf({ ignoresCni: true, runtime: { type: 'containerd', endpoint: 'unix:///c' } }), undefined);
+  t.equal(flagOf({ ignoresCni: true }), true);
+  t.equal(flagOf({}), undefined);
+  t.equal(flagOf({ ignoresCni: true, runtime: { type: 'containerd', endpoint: 'unix:///c' } }), true);
 });

@@ -39,26 +39,20 @@ t.test('requireRecord says what to do about a state directory that is empty or a
   );
 });
 
-t.test(
-  'a sandbox machine of an earlier version uses a CNI configuration only if a person has chosen that',
-  async (t) => {
-    const { state } = createContext(t);
-    const [empty, foreign] = [createDirectory(t), createDirectory(t, { '87-podman.conflist': '{}' })];
-    const settle = (fields: Partial<MachineRecord>, directory: string) => {
-      writeMachineRecord(state, { ...serverRecord, ...fields });
-      settleCniChoice(state, requireRecord(state), directory);
-      return requireRecord(state).ignoresCni;
-    };
-    t.match(
-      await describeFailure(() => settle({}, foreign)),
-      /87-podman.conflist .* `flotilla init` with --cni-plugins/,
-    );
-    t.equal(settle({}, empty), true);
-    for (const ignoresCni of [true, false])
-      for (const directory of [empty, foreign]) t.equal(settle({ ignoresCni }, directory), ignoresCni);
-    t.equal(settle({ runtime: { type: 'containerd', endpoint: 'unix:///c' } }, foreign), undefined);
-  },
-);
+t.test('a machine of an earlier version uses a CNI configuration only if a person has chosen that', async (t) => {
+  const { state } = createContext(t);
+  const [empty, foreign] = [createDirectory(t), createDirectory(t, { '87-podman.conflist': '{}' })];
+  const settle = (fields: Partial<MachineRecord>, directory: string) => {
+    writeMachineRecord(state, { ...serverRecord, ...fields });
+    settleCniChoice(state, requireRecord(state), directory);
+    return requireRecord(state).ignoresCni;
+  };
+  t.match(await describeFailure(() => settle({}, foreign)), /87-podman.conflist .* `flotilla init` with --cni-plugins/);
+  t.equal(settle({}, empty), true);
+  for (const ignoresCni of [true, false])
+    for (const directory of [empty, foreign]) t.equal(settle({ ignoresCni }, directory), ignoresCni);
+  t.equal(settle({ runtime: { type: 'containerd', endpoint: 'unix:///c' } }, empty), true);
+});
 
 t.test('machinePids lists the supervisor and those of its processes that run', async (t) => {
   t.strictSame(machinePids(createContext(t)), []);

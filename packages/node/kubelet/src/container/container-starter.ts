@@ -6,6 +6,7 @@ import { missingImageVolumes, runtimeClasses, type Container, type Pod } from '@
 import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
+import { cniConfigFile } from '@flotilla/network';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import type { PodLogs } from '../pod/pod-logs.ts';
@@ -36,6 +37,23 @@ export interface SandboxStarterOptions {
   readonly allowedUnsafeSysctls: readonly string[];
   /** Resolves once the NetworkPolicies that may apply to the pod are being enforced. */
   readonly awaitPolicies: (pod: Pod, signal: AbortSignal) => Promise<void>;
+  readonly guardedCniDirectory?: string | undefined;
+}
+
+/** The waiting reasons of a pod whose sandbox does not start because a restriction would not hold, by error code. */
+const sandboxWaitingReasons: Readonly<Record<string, string>> = {
+  POLICY_NOT_ENFORCED: 'NetworkPolicyNotEnforced',
+  FOREIGN_CNI: 'ForeignCniPlugins',
+};
+
+/** containerd uses the first CNI file by name, and the node's firewall rules don't cover other plugins' interfaces. */
+function refuseForeignCni({ spec }: Pod, directory: string | undefined): void {
+  const file = directory === undefined || spec.hostNetwork === true ? undefined : cniConfigFile(directory);
+  if (file === undefined) return;
+  throw new OperatingError(
+    'FOREIGN_CNI',
+    `the plugins of ${file} would replace Flotilla's pod network and its firewall rules: move that file away, or repeat the machine's init or join with --cni-plugins`,
+  );
 }
 
 export function sandboxStarter(options: SandboxStarterOptions): StartSandbox {
@@ -50,6 +68,7 @@ export function sandboxStarter(options: SandboxStarterOptions): StartSandbox {
       const forbidden = findForbiddenSysctl(pod, options.allowedUnsafeSysctls);
       if (forbidden !== undefined) throw new OperatingError('SANDBOX_CONFIG', forbidden);
       await awaitPolicies(pod, signal);
+      refuseForeignCni(pod, options.guardedCniDirectory);
       const config = configs.forSandbox(pod, attempt);
       const handler = await handlerOf(pod, signal);
       const { pod_sandbox_id: id } = await runtime.runPodSandbox({ config, runtime_handler: handler });
@@ -58,8 +77,8 @@ export function sandboxStarter(options: SandboxStarterOptions): StartSandbox {
     } catch (error) {
       const message = `Failed to create pod sandbox: ${errorMessageOf(error)}`;
       recordEvent(pod, { type: 'Warning', reason: 'FailedCreatePodSandBox', message });
-      if (errorCodeOf(error) !== 'POLICY_NOT_ENFORCED') return undefined;
-      return { retry: { reason: 'NetworkPolicyNotEnforced', message: errorMessageOf(error) } };
+      const reason = sandboxWaitingReasons[errorCodeOf(error) ?? ''];
+      return reason === undefined ? undefined : { retry: { reason, message: errorMessageOf(error) } };
     }
   };
 }

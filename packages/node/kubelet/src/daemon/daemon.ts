@@ -246,6 +246,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
     imageFallback: flags['image-fallback'],
     seccompDefault: flags['seccomp-default'],
     policiesLoadedFile: flags['policies-loaded-file'],
+    guardedCniDirectory: flags['own-pod-network'] && flags.runtime === 'containerd' ? flags['cni-conf-dir'] : undefined,
     imageServers: imageServersOf(flags),
     registryProxy: choice.registryProxy,
     formerLayers: host.openFormerLayers(flags['root-dir']),

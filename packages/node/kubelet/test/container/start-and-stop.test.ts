@@ -238,6 +238,31 @@ t.test('the wait for NetworkPolicies ends after 30 s, or when the pod is deleted
   await t.rejects(waiting, { code: 'POLICIES_NOT_LOADED' });
 });
 
+t.test("no sandbox gets its network from a CNI configuration that has displaced the kubelet's own", async (t) => {
+  const f = new Fixture(t);
+  const runtime = {
+    runPodSandbox: () => ({ pod_sandbox_id: 'box' }),
+    podSandboxStatus: () => ({ status: { id: 'box', metadata: {}, network: { additional_ips: [] } } }),
+  };
+  const start = sandboxStarter(
+    fake({
+      ...f.context,
+      ...f.spies('awaitPolicies'),
+      allowedUnsafeSysctls: [],
+      guardedCniDirectory: f.path('cni'),
+      configs: { forSandbox: () => 'config' },
+      runtime,
+    }),
+  );
+  for (const name of ['10-flotilla.conflist', '87-podman.conflist']) f.write(`cni/${name}`);
+  t.match(await start(podWith(), 0, f.signal), { id: 'box' });
+  f.write('cni/10-calico.conflist');
+  t.match(await start(podWith({ hostNetwork: true }), 0, f.signal), { id: 'box' });
+  t.match(await start(podWith(), 0, f.signal), {
+    retry: { reason: 'ForeignCniPlugins', message: /10-calico.conflist .* --cni-plugins/ },
+  });
+});
+
 t.test("a sandbox starts after its NetworkPolicies, with its RuntimeClass's handler and only allowed sysctls", (t) => {
   const f = new Fixture(t);
   const start = sandboxStarter(
