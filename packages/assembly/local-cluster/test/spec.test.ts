@@ -277,6 +277,7 @@ void t.test(
           'allow-localhost-registries': true,
           'registry-proxy': '/p',
           'local-volume-directory': '/s/volumes',
+          'project-paths-file': '/s/project-paths.json',
           'tls-cert-file': '/s/pki/kubelet-a-serving.crt',
         },
       ],

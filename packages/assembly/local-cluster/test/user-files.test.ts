@@ -13,6 +13,7 @@ import * as local from '../dist/index.js';
 import { matchProject } from '../dist/project/match-project.js';
 import { readPointer } from '../dist/project/pointer.js';
 import { destroyState } from '../dist/state/destroy.js';
+import { noteProjectPath } from '../dist/state/moved-state.js';
 import { editKubeconfig, removeEntries, setEntry } from '../dist/user/kubeconfig-file.js';
 import { installedFor, userService } from '../dist/user/user-service.js';
 
@@ -165,6 +166,18 @@ void t.test(
     t.notOk(existsSync(moved.root));
   },
 );
+
+void t.test('a cluster remembers each path at which its project has started it', async (t) => {
+  const { home } = setUp(t);
+  const project = await local.claimProject(`${home}/a`);
+  const state = stateDirectory('c', project.base);
+  prepareStateDirectory(state);
+  for (const name of ['a', 'b', 'b']) {
+    await local.claimProject(`${home}/${name}`, project);
+    noteProjectPath(state);
+  }
+  t.strictSame(JSON.parse(readFileSync(state.projectPaths, 'utf8')), [`${home}/a`, `${home}/b`]);
+});
 
 void t.test(
   "readLastStart adjusts the paths in a cluster's saved settings after the project directory is renamed, and reports a damaged settings file",

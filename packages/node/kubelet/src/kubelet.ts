@@ -161,6 +161,8 @@ export interface KubeletOptions {
   readonly policiesLoadedFile?: string | undefined;
   /** containerd's CNI directory, if pods may get their network only from the kubelet's own file there. */
   readonly guardedCniDirectory?: string | undefined;
+  /** See `NodeDirectories.projectPathsFile`. */
+  readonly projectPathsFile?: string | undefined;
   /**
    * Returns the API servers that serve the cluster's shared images, and the kubelet's current credential for them.
    * Default: shared images are not used.
@@ -333,6 +335,7 @@ function directoriesOf(options: KubeletOptions) {
     log: resolve(logDirectory ?? join(dataDirectory, 'var-log')),
     devicePlugins: resolve(devicePluginDirectory ?? join(dataDirectory, 'device-plugins')),
     hostPaths: options.runtime.isMachine === true ? undefined : resolve(dataDirectory, 'host-paths'),
+    projectPathsFile: options.projectPathsFile,
     draDrivers: options.runtime.isMachine === true ? undefined : driversDirectory,
   };
   return {

@@ -120,6 +120,11 @@ export const kubeletOptions = {
     placeholder: 'DIRECTORY',
     help: "Directory with the built-in provisioner's volumes, even those created at another path; matches the controller manager's flag",
   },
+  'project-paths-file': {
+    kind: 'string',
+    placeholder: 'FILE',
+    help: 'JSON list of the directories that a project has had; no hostPath is created in one that is gone',
+  },
   'volume-trash-seconds': {
     kind: 'integer',
     default: 259_200,

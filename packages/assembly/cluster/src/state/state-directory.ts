@@ -63,6 +63,7 @@ export interface StateDirectory {
   readonly ranges: string;
   readonly firstPeerPorts: string;
   readonly firstName: string;
+  readonly projectPaths: string;
   readonly origin: string;
   readonly egress: string;
   readonly egressSocket: string;
@@ -135,6 +136,7 @@ export function stateDirectoryAt(root: string): StateDirectory {
     ranges: join(root, 'ranges.json'),
     firstPeerPorts: join(root, 'first-ports.json'),
     firstName: join(root, 'first-name'),
+    projectPaths: join(root, 'project-paths.json'),
     origin: join(root, 'origin'),
     egress: join(root, 'egress.json'),
     egressSocket: join(root, 'egress.sock'),

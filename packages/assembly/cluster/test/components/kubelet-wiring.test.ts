@@ -65,7 +65,7 @@ void t.test("a kubelet's flags reach its server, volumes, DNS settings and Lease
     --policies-loaded-file=loaded --node-lease-duration-seconds=2 --restart-lease-duration-seconds=3
     --node-lease-thread=false --allowed-unsafe-sysctls=net.* --cluster-dns=10.0.0.10 --cluster-domain=test
     --kubeconfig=k --image-servers=servers --registries=mirrors --allow-localhost-registries --root-dir=root
-    --enable-system-log-handler=false`);
+    --enable-system-log-handler=false --project-paths-file=projects`);
   hasFields(t, options('kubelet'), {
     server: { ...server, servesNodeLogs: false },
     dataDirectory: 'root',
@@ -80,6 +80,7 @@ void t.test("a kubelet's flags reach its server, volumes, DNS settings and Lease
     imageFallback: true,
     seccompDefault: true,
     policiesLoadedFile: 'loaded',
+    projectPathsFile: 'projects',
     nodeLeaseDurationSeconds: 2,
     restartLeaseDurationSeconds: 3,
     leaseThreadAccess: undefined,

@@ -41,7 +41,7 @@ void t.test(
     ];
     t.equal(
       paths.join(' ').replaceAll('/b/c/', ''),
-      '/b/c format kubeconfig private-kubeconfig etcdctl.env pki pki/store drawn.json ranges.json first-ports.json first-name origin egress.json egress.sock resolv.conf registries.sock registry-port kept-world.json node-copy/node running.json machine.json accepted-config addresses.json api-servers.json generation snapshots restore.json up.json registrations.json compose-projects members.json nodes.json logs volumes shared-images store/m nodes/n logs/p.log kubeconfigs/k',
+      '/b/c format kubeconfig private-kubeconfig etcdctl.env pki pki/store drawn.json ranges.json first-ports.json first-name project-paths.json origin egress.json egress.sock resolv.conf registries.sock registry-port kept-world.json node-copy/node running.json machine.json accepted-config addresses.json api-servers.json generation snapshots restore.json up.json registrations.json compose-projects members.json nodes.json logs volumes shared-images store/m nodes/n logs/p.log kubeconfigs/k',
     );
     t.strictSame(
       [cluster.projectMarker, cluster.defaultMachineState, cluster.machineRunDirectory],

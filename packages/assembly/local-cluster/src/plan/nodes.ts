@@ -59,6 +59,7 @@ export function extendKubelet(input: LocalInput): Addition<PlannedKubeletOptions
       kubeconfig: componentKubeconfigPath(input, nodeIdentity(machine.name)),
       ...(runtime.type === 'process' ? { 'runtime-advice': runtime.advice } : sandboxOptions(input)),
       'local-volume-directory': state.volumes,
+      'project-paths-file': state.projectPaths,
       'tls-cert-file': serving.certificate,
       'tls-private-key-file': serving.key,
     },

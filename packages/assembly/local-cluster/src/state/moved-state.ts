@@ -1,9 +1,11 @@
-/** Handles a local cluster whose state directory is moved or copied. */
+/** Handles a local cluster whose state directory or project is moved or copied. */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Clock, OperatingError, sleep } from '@flotilla/base';
 import { type StateDirectory, readDirectoryId } from '@flotilla/cluster';
-import { removeTree } from '@flotilla/linux';
+import { readJson, removeTree } from '@flotilla/linux';
+import { projectOfCluster } from './project-records.ts';
+import { writeRecord } from './records.ts';
 
 const moveCheckPeriodMs = 1000;
 
@@ -31,4 +33,11 @@ export async function disownPods(state: StateDirectory): Promise<void> {
   rmSync(state.keptNamespaces, { force: true });
   const nodes = state.node('');
   for (const name of existsSync(nodes) ? readdirSync(nodes) : []) await removeTree(join(nodes, name, 'runtime'));
+}
+
+/** Adds the project's current directory to the list with which the kubelets recognize the hostPaths of a moved project. */
+export function noteProjectPath(state: StateDirectory): void {
+  const path = projectOfCluster(state)?.path;
+  const known = readJson(state.projectPaths, (value): value is string[] => Array.isArray(value)) ?? [];
+  if (path !== undefined && !known.includes(path)) writeRecord(state.projectPaths, [...known, path]);
 }

@@ -13,7 +13,7 @@ import {
 import { type ClusterConfig, controlPlanePorts, kubeletPorts } from '../config/cluster-config.ts';
 import { type PortOptions, checkPortsFree, settlePorts } from '../config/ports.ts';
 import { disownRanges } from '../config/ranges.ts';
-import { disownPods } from '../state/moved-state.ts';
+import { disownPods, noteProjectPath } from '../state/moved-state.ts';
 import { describeLostMembers, pinMembers } from '../state/store-members.ts';
 
 export interface Preparation extends PortOptions {
@@ -42,6 +42,7 @@ export async function prepareStart(options: Preparation, state: StateDirectory):
   prepareStateDirectory(state);
   const loss = describeLostMembers(state);
   if (loss !== undefined) throw new OperatingError('DATA_LOST', loss);
+  noteProjectPath(state);
   pinMembers(state, options.config.store.members);
   const config = await settlePorts(options.config, state, options);
   if (isCopy(state)) {

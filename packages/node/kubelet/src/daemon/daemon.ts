@@ -247,6 +247,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
     seccompDefault: flags['seccomp-default'],
     policiesLoadedFile: flags['policies-loaded-file'],
     guardedCniDirectory: flags['own-pod-network'] && flags.runtime === 'containerd' ? flags['cni-conf-dir'] : undefined,
+    projectPathsFile: flags['project-paths-file'],
     imageServers: imageServersOf(flags),
     registryProxy: choice.registryProxy,
     formerLayers: host.openFormerLayers(flags['root-dir']),

@@ -11,7 +11,7 @@ import { dirname, join, resolve } from 'node:path';
 import type { HostPathVolumeSource, Pod } from '@flotilla/api';
 import type { EventDraft } from '@flotilla/api-client';
 import { OperatingError, errorCodeOf } from '@flotilla/base';
-import { userName } from '@flotilla/linux';
+import { isBelow, readJson, userName } from '@flotilla/linux';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { type NodeDirectories, isDraDriver, locateDriverPath, locateHostPath } from './node-directories.ts';
 
@@ -59,6 +59,7 @@ interface HostPathsOptions {
 export function createHostPaths({ nodeDirectories, recordEvent }: HostPathsOptions): PrepareHostPath {
   const reported = new Set<string>();
   return (pod, source) => {
+    refuseMovedProject(source.path, nodeDirectories.projectPathsFile);
     const located = locateHostPath(source.path, nodeDirectories);
     const { path, event } = prepareHostPath(
       { ...source, path: isDraDriver(pod) ? locateDriverPath(located, nodeDirectories) : located },
@@ -70,6 +71,17 @@ export function createHostPaths({ nodeDirectories, recordEvent }: HostPathsOptio
     }
     return path;
   };
+}
+
+function refuseMovedProject(path: string, projectPathsFile: string | undefined): void {
+  if (projectPathsFile === undefined || existsSync(path)) return;
+  const projects = readJson(projectPathsFile, (value): value is string[] => Array.isArray(value)) ?? [];
+  const gone = projects.find((project) => isBelow(resolve(path), project) && !existsSync(project));
+  if (gone === undefined) return;
+  throw new OperatingError(
+    'MOUNT_FAILED',
+    `the hostPath ${path} is missing, because the project ${gone} has been moved or deleted: change the path, or create that directory to start empty`,
+  );
 }
 
 interface PreparedPath {

@@ -23,6 +23,11 @@ export interface NodeDirectories {
    * Default: drivers get the machine's.
    */
   readonly draDrivers?: string | undefined;
+  /**
+   * A JSON file that lists the directories which the cluster's project has had. If one of them is gone, its files are
+   * probably elsewhere, so no empty hostPath is created in their place.
+   */
+  readonly projectPathsFile?: string | undefined;
 }
 
 export const usualDirectories: NodeDirectories = { log: '/var/log', devicePlugins: '/var/lib/kubelet/device-plugins' };

@@ -396,6 +396,22 @@ t.test('a hostPath is checked against its type, and created if its type says so'
   t.ok(statSync(f.path('new')).isFile() && statSync(f.path('a/b')).isDirectory());
 });
 
+t.test('a hostPath in a project that has moved is not created again, on the machine or on the node', async (t) => {
+  const f = new Fixture(t);
+  f.write('new/file');
+  const projectPathsFile = f.write('projects.json', JSON.stringify([f.path('old'), f.path('new')]));
+  const nodeDirectories = { ...usualDirectories, hostPaths: f.path('node'), projectPathsFile };
+  const prepare = createHostPaths({ ...f.context, nodeDirectories });
+  const isGone = refused(/the project .*old has been moved or deleted/);
+  await checkCases(t, ([type, name]: string[]) => prepare(podWith(), { type, path: f.path(name) }), [
+    [['', 'old'], isGone],
+    [['DirectoryOrCreate', 'old/data/db'], isGone],
+    [['FileOrCreate', 'old/file'], isGone],
+    [['DirectoryOrCreate', 'older/data'], f.path('older/data')],
+    [['DirectoryOrCreate', 'new/data'], f.path('new/data')],
+  ]);
+});
+
 t.test("a hostPath that the machine lacks may lie in the node's directory, and the pod is told once", (t) => {
   const f = new Fixture(t);
   const onNode = (name: string) => `node${f.path(name)}`;
