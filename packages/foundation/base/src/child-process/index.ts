@@ -146,11 +146,12 @@ export async function runProgram(
  */
 export function runProgramSync(
   [file = '', ...args]: readonly string[],
-  options: Pick<CommandOptions, 'env'> = {},
+  { input, ...options }: Pick<CommandOptions, 'env'> & { readonly input?: Uint8Array } = {},
 ): ProgramResult {
   const wrapped = wrapCommand({ file, args, options });
   const { status, stdout, stderr, error } = node.spawnSync(wrapped.file, wrapped.args, {
     ...wrapped.options,
+    ...(input && { input }),
     encoding: 'utf8',
   });
   if (error) return { code: null, stdout: '', stderr: error.message.replace(wrapped.file, () => file) };

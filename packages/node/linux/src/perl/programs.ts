@@ -9,6 +9,7 @@ const scripts = {
   'address-spaces': readScript(new URL('./address-spaces.pl', import.meta.url)),
   connections: readScript(new URL('./connections.pl', import.meta.url)),
   'descriptor-tables': readScript(new URL('./descriptor-tables.pl', import.meta.url)),
+  'file-capabilities': readScript(new URL('./file-capabilities.pl', import.meta.url)),
   freeze: readScript(new URL('./freeze.pl', import.meta.url)),
   'map-ids': readScript(new URL('./map-ids.pl', import.meta.url)),
   owners: readScript(new URL('./owners.pl', import.meta.url)),

@@ -19,6 +19,7 @@ import { isBelow } from '@flotilla/linux';
 import { tarTypes } from '../../layers/tar.ts';
 import { failureAt } from '../dockerfile/parser.ts';
 import { instructionError } from '../dockerfile/words.ts';
+import { readCapabilityRecords } from './capabilities.ts';
 import type { IgnoreRules } from './patterns.ts';
 import { type Content, type FileNode, fromLatin1, newDirectory, toLatin1 } from './tree.ts';
 
@@ -26,7 +27,7 @@ const chunkBytes = 1 << 20;
 
 /**
  * Opens a build context directory as a file tree, without the ignored files. All files in the tree are owned by root.
- * Sockets, devices and FIFOs are left out.
+ * Sockets, devices and FIFOs are left out, and so are all extended attributes except the capabilities of programs.
  */
 export function openContext(directory: string, rules: IgnoreRules): FileNode {
   const root = toLatin1(realpathSync(directory));
@@ -41,6 +42,10 @@ export function openContext(directory: string, rules: IgnoreRules): FileNode {
         const node = isIgnored && !rules.mayKeepBelow(path) ? undefined : nodeOf(path);
         if (node && (!isIgnored || node.children?.().size)) children.set(name, node);
       }
+      const programs = [...children].filter(([, { content, mode }]) => content && mode & 0o111);
+      const found = readCapabilityRecords(programs.map(([name]) => onHost(posix.join(parent, name))));
+      for (const [index, [name, node]] of programs.entries())
+        if (found[index]) children.set(name, { ...node, records: found[index] });
       return children;
     });
 
