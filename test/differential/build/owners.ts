@@ -29,6 +29,10 @@ RUN cd /o && busybox cp -a renamed copied && busybox tar -cf - renamed | busybox
 FROM first
 RUN --mount=from=first,source=/o/copied,target=/lib/bound busybox cp -a /lib/bound /o/bound
 USER web
+RUN --mount=type=cache,target=/c,uid=101,gid=102 mkdir /c/directory && touch /c/file
+USER root
+RUN --mount=type=cache,target=/c,uid=101,gid=102 busybox cp -a /c /o/cached
+USER web
 RUN cd /o/open && touch new && busybox cp -p ../hard kept && busybox chgrp staff new && ! chown 5 new`;
 
 export const expectedOwners: Readonly<Record<string, string>> = {
@@ -53,6 +57,9 @@ export const expectedOwners: Readonly<Record<string, string>> = {
   '/o/copied/deep/link': '5:6',
   '/o/bound/deep/file': '5:6',
   '/o/bound/deep/link': '5:6',
+  '/o/cached': '101:102',
+  '/o/cached/directory': '101:102',
+  '/o/cached/file': '101:102',
   '/o/open': '0:0',
   '/o/open/id': '101:102',
   '/o/open/directory': '101:102',

@@ -77,8 +77,10 @@ sub recorded_owner {
 
 sub record_owner {
   my ($file, $owner) = @_;
-  return if !$file || recorded_owner($file) eq $owner;
+  return if !$file;
   my ($path, $is_in_image) = (descriptor_path($file), (stat $file)[0] == $root_device);
+  # A cache mount's default owner is that of each step, so its files need a record even if they have that owner now.
+  return if recorded_owner($file) eq $owner && ($is_in_image || !-f $file && !-d _);
   return $listed_owners{ readlink $path } = $owner if !-f _ && !-d _;
   try_call('setxattr', $path, $owner_attribute, "$owner", length $owner, 0) or !$is_in_image
     or die "failed to record the owner of ${\ readlink $path}: $!\n";

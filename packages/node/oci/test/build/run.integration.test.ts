@@ -167,9 +167,9 @@ t.test(
       [readdirSync(first.source), readdirSync(other.source), statSync(other.source).mode & 0o777],
       [['kept'], [], 0o700],
     );
-    standIn(t, 'install', 'echo "$3 $4" >&2; exit 1');
+    standIn(t, 'tar', 'case "$*" in */mounts/*) echo no space >&2; exit 1;; esac; exec /bin/tar "$@"');
     await t.rejects(mount('target=/e,uid=5,gid=6,rw', { users: { ...ownUser, hasOtherUsers: true } }), {
-      message: /failed to create the cache for \/e: --owner=\+5 --group=\+6$/,
+      message: /failed to create the cache for \/e: no space$/,
     });
   },
 );

@@ -2,13 +2,20 @@
 import { existsSync, mkdirSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { type EndStep, errorCodeOf, sleep } from '@flotilla/base';
-import { runProgram } from '@flotilla/base/child-process';
-import { type UserNamespace, lockDirectory, toolEnvironment } from '@flotilla/linux';
+import { type UserNamespace, lockDirectory } from '@flotilla/linux';
 import { withOwnerRecord } from '../../layers/recorded-owners.ts';
 import { untar } from '../../layers/unpacking.ts';
 import { instructionError } from '../dockerfile/words.ts';
 import { writeEntries } from '../files/archives.ts';
-import { type FileNode, fileCacheIdentity, resolveInTree, toLatin1, walkTree } from '../files/tree.ts';
+import {
+  type FileNode,
+  type TreeEntry,
+  fileCacheIdentity,
+  newDirectory,
+  resolveInTree,
+  toLatin1,
+  walkTree,
+} from '../files/tree.ts';
 import { hashCacheKey } from '../stage/cache.ts';
 import { splitAssignment } from '../stage/stage.ts';
 import { notFound, sourceTree } from './copy.ts';
@@ -97,16 +104,21 @@ async function planBind(options: Options, scope: Scope): Promise<PlannedMount> {
     files: { target, node },
     async open(users) {
       const directory = scope.build.cache.newScratch();
-      const copies = users.hasOtherUsers
-        ? entries
-        : entries.map(
-            ([path, one]) => [path, { ...one, records: [...withOwnerRecord(one.records ?? [], one)] }] as const,
-          );
-      const { failure } = await untar(writeEntries(copies), { target: directory, users });
+      const failure = await unpackEntries(entries, directory, users);
       if (failure !== undefined) throw instructionError(`failed to copy ${source}: ${failure}`);
       return [{ type: 'bind', source: join(directory, 'source'), target, isReadOnly }];
     },
   };
+}
+
+/** Writes files into a directory, with their owners or the records of them. Returns the reason for a failure. */
+async function unpackEntries(entries: readonly TreeEntry[], target: string, users: UserNamespace) {
+  const withRecord = ([path, one]: TreeEntry): TreeEntry => [
+    path,
+    { ...one, records: [...withOwnerRecord(one.records ?? [], one)] },
+  ];
+  return (await untar(writeEntries(users.hasOtherUsers ? entries : entries.map(withRecord)), { target, users }))
+    .failure;
 }
 
 function planCache(options: Options, scope: Scope): PlannedMount {
@@ -122,10 +134,9 @@ function planCache(options: Options, scope: Scope): PlannedMount {
       const source = join(directory, users.id);
       if (!existsSync(source)) {
         mkdirSync(directory, { recursive: true, mode: 0o700 });
-        const owner = users.hasOtherUsers ? [`--owner=+${uid}`, `--group=+${gid}`] : [];
-        const argv = users.command(['install', '--directory', `--mode=${mode.toString(8)}`, ...owner, source]);
-        const { code, stderr } = await runProgram(argv, { env: toolEnvironment() });
-        if (code !== 0) throw instructionError(`failed to create the cache for ${target}: ${stderr.trim()}`);
+        const node = newDirectory({ mode, uid, gid, mtime: Math.floor(scope.build.clock.wallMs() / 1000) });
+        const failure = await unpackEntries([[users.id, node]], directory, users);
+        if (failure !== undefined) throw instructionError(`failed to create the cache for ${target}: ${failure}`);
       }
       return [{ type: 'bind', source, target, isReadOnly }];
     },
