@@ -3,9 +3,9 @@ import { output } from './support/flotilla.ts';
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import type { Deployment } from '@flotilla/api';
-import { seed } from '@flotilla/base/test/support/test-run';
+import { awkwardTexts as texts } from '@flotilla/base/test/support/awkward-texts';
+import { etcdctlEnvironment } from '@flotilla/cluster';
 import { unitArgument } from '@flotilla/linux';
-import fc from 'fast-check';
 import t from 'tap';
 import { parse, parseAllDocuments } from 'yaml';
 import { formatRows } from '../dist/terminal/row-format.js';
@@ -13,20 +13,6 @@ import { jsonText, printableLines, textTable } from '@flotilla/base';
 import { serveApi } from './support/api.ts';
 import { write } from './support/home.ts';
 
-const pieces = [
-  ...'a1 \t\n\r\'"\\$`(){}[]<>|&;*?~#!=%,:-é\x07\x7f\x85\x9b\u2028'.split(''),
-  '$(echo x)',
-  '$HOME',
-  '%h',
-  '\x1b[2J',
-  '\x1b]0;',
-  '\n---\n',
-  'yes',
-  '0440',
-  'a: b',
-  ' \n',
-];
-const texts = fc.sample(fc.string({ unit: fc.constantFrom(...pieces), maxLength: 6 }), { numRuns: 400, seed });
 /** Matches what can control a terminal, or what YAML 1.1 takes for a line break. */
 const unsafe = /(?![\n\t])\p{Cc}|\u2028/u;
 
@@ -72,4 +58,11 @@ void t.test("the script of a Compose service's hooks passes every word on unchan
   const [container] = objects.flatMap(({ spec }) => spec?.template?.spec.containers ?? []);
   const [shell = '', ...args] = container?.lifecycle?.postStart?.exec?.command ?? [];
   t.strictSame(execFileSync(shell, args, { encoding: 'utf8' }).split('\0').slice(0, -1), texts);
+});
+
+void t.test('a shell that loads etcdctl.env gets every path unchanged', async (t) => {
+  const load = (key: string) =>
+    `${etcdctlEnvironment([], { authority: 'a', certificate: 'c', key })}printf '%s\\0' "$ETCDCTL_KEY"\n`;
+  const printed = execFileSync('sh', { input: texts.map(load).join(''), encoding: 'utf8' });
+  t.strictSame(printed.split('\0').slice(0, -1), texts);
 });

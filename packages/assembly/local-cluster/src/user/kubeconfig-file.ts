@@ -4,9 +4,9 @@
  */
 import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, realpathSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, escapeControlCharacters } from '@flotilla/base';
 import { readTextFile } from '@flotilla/base/text-file';
-import { formatYaml } from '@flotilla/base/format-yaml';
+import { formatYaml, formatYamlDocument } from '@flotilla/base/format-yaml';
 import { coreScalars, parseYaml } from '@flotilla/base/parse-yaml';
 import { replaceFile } from '@flotilla/base/atomic-file';
 import { type Document, type YAMLMap, YAMLSeq, isMap, isSeq, parseDocument, visit } from 'yaml';
@@ -32,7 +32,9 @@ export function editKubeconfig<T>(file: string, edit: (document: Document) => T)
     document.contents ??= document.createNode({ apiVersion: 'v1', kind: 'Config' });
     checkShape(document, file);
     const print = (): string =>
-      isJson ? `${JSON.stringify(document, undefined, 2)}\n` : document.toString({ lineWidth: 0, indentSeq: false });
+      escapeControlCharacters(
+        isJson ? `${JSON.stringify(document, undefined, 2)}\n` : formatYamlDocument(document, { indentSeq: false }),
+      );
     const before = print();
     const result = edit(document);
     if (print() !== before) save(target, print());

@@ -106,7 +106,7 @@ function path(text: string): string {
   return text.replaceAll('%', '%%');
 }
 
-function unitText({ state, argv, directory, env }: ServiceSpec): string {
+export function unitText({ state, argv, directory, env }: ServiceSpec): string {
   const [program = '', ...args] = argv;
   return `# ${origin(state)} by \`flotilla up --service\`. Change it with \`systemctl --user edit\`.
 [Unit]
