@@ -7,6 +7,8 @@ import { text } from 'node:stream/consumers';
 import { OperatingError } from '@flotilla/base';
 import { createSteppedClock, minute, noon } from '@flotilla/base/test/support/clocks';
 import { createDirectory, describeFailure } from '@flotilla/base/test/support/bench';
+import { errorCodeOf } from '@flotilla/base';
+import { awkwardTexts } from '@flotilla/base/test/support/awkward-texts';
 import t, { type Test } from 'tap';
 import { type RepositoryAccess, readRepositoryAccess, redactSecrets } from '../dist/repository/access.js';
 import { retryWhileLocked } from '../dist/repository/locks.js';
@@ -18,7 +20,7 @@ import {
   readCatalog,
   storeStream,
 } from '../dist/repository/repository.js';
-import { type Restic, withRestic } from '../dist/repository/restic.js';
+import { type Restic, sftpOption, withRestic } from '../dist/repository/restic.js';
 import { createContext } from './support/context.ts';
 import { installRestic } from './support/restic.ts';
 
@@ -343,4 +345,23 @@ t.test('a restic that makes no progress is stopped, even if it ignores SIGINT', 
         `RESTIC_STALLED: restic backup made no progress for ${seconds} s`,
       );
   });
+});
+
+t.test("an SFTP repository's user reaches ssh as one argument, or is refused", async (t) => {
+  /** Splits as restic does: first at commas and double quotes as CSV, and then at single quotes, which have no escape. */
+  const wordsOf = (option: string) => /^sftp\.command=((?:'[^'",\r\n]*(?<!\\)' ?)+)$/.exec(option)?.[1]?.split("'");
+  const isSafe = (location: string, word: string): boolean => {
+    try {
+      const option = sftpOption({ location, password: 'p', env: {} }, '/tmp');
+      return wordsOf(option)?.filter((one) => one === word).length === 1 && !word.startsWith('-');
+    } catch (error) {
+      return errorCodeOf(error) === 'INVALID_OPTIONS';
+    }
+  };
+  const users = awkwardTexts.filter((text) => !text.includes(':'));
+  t.strictSame(
+    users.filter((user) => !isSafe(`sftp:${user}@nas:/backups`, `${user}@nas`)),
+    [],
+  );
+  t.match(sftpOption({ location: String.raw`sftp:CORP\a b@nas:/b`, password: 'p', env: {} }, '/tmp'), 'a b@nas');
 });

@@ -77,8 +77,9 @@ export async function withRestic<T>(
 /**
  * Returns restic's `sftp.command` option, after writing the SSH key and known hosts into `directory`. The option
  * contains the whole `ssh` command, because restic 0.14 cannot add arguments to its default one.
+ * @throws OperatingError `INVALID_OPTIONS` if restic or `ssh` would misread a part of the command
  */
-function sftpOption({ location, sshKey, sshKnownHosts }: RepositoryAccess, directory: string): string {
+export function sftpOption({ location, sshKey, sshKnownHosts }: RepositoryAccess, directory: string): string {
   const save = (name: string, content: string): string => {
     writeFileSync(join(directory, name), content, { mode: 0o600 });
     return join(directory, name);
@@ -89,7 +90,14 @@ function sftpOption({ location, sshKey, sshKnownHosts }: RepositoryAccess, direc
     ...(sshKey === undefined ? [] : ['IdentitiesOnly=yes', `IdentityFile=${save('key', sshKey)}`]),
     ...(sshKnownHosts === undefined ? [] : [`UserKnownHostsFile=${save('known_hosts', sshKnownHosts)}`]),
   ];
-  const argv = ['ssh', ...options.flatMap((option) => ['-o', option]), ...sshDestination(location), '-s', 'sftp'];
+  const destination = sshDestination(location);
+  const argv = ['ssh', ...options.flatMap((option) => ['-o', option]), ...destination, '-s', 'sftp'];
+  // restic reads the option as CSV, and then splits it at quotes that can't be escaped.
+  const misread = argv.find((word) => /['",\r\n]|\\$/.test(word)) ?? destination.at(-1)?.match(/^-.*/)?.[0];
+  if (misread !== undefined) {
+    const text = `restic can't pass ${JSON.stringify(misread)} to ssh: name the user and the host in a Host entry of root's SSH configuration`;
+    throw new OperatingError('INVALID_OPTIONS', text);
+  }
   return `sftp.command=${argv.map((word) => `'${word}'`).join(' ')}`;
 }
 
