@@ -370,7 +370,14 @@ export {
   statusPath,
 } from './findings.ts';
 export { formatDate, microTimestamp, timestamp } from './units/time.ts';
-export { checkDeleteOptions, decideDeletion, isTerminating, livesOn } from './write/deletion.ts';
+export {
+  checkDeleteOptions,
+  decideDeletion,
+  isTerminating,
+  livesOn,
+  rejectUnsafeDelete,
+  unsafeDeleteOption,
+} from './write/deletion.ts';
 export type { Deletion } from './write/deletion.ts';
 export { matchToRequestUrl, checkNewObject, checkPreconditions, newUid, withDistinctOwners } from './write/metadata.ts';
 export { objectWrite } from './write/object-write.ts';

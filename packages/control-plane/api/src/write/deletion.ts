@@ -11,12 +11,24 @@ import { invalidObject } from '../status.ts';
 import { timestamp } from '../units/time.ts';
 
 const policies = ['Foreground', 'Background', 'Orphan'];
+const optionsKind = { group: 'meta.k8s.io', kind: 'DeleteOptions' };
+
+/** The delete option that removes a stored value which can't be decrypted or decoded. */
+export const unsafeDeleteOption = 'ignoreStoreReadErrorWithClusterBreakingPotential';
+const optionsThatNeedTheObject = [
+  'propagationPolicy',
+  'orphanDependents',
+  'gracePeriodSeconds',
+  'preconditions',
+] as const;
 
 /**
  * Validates DeleteOptions. Among other things, this keeps a misspelled `dryRun` value from causing a real delete.
  * @throws ApiError Invalid if the options are invalid.
  */
-export function checkDeleteOptions({ propagationPolicy: policy, orphanDependents, dryRun = [] }: DeleteOptions): void {
+export function checkDeleteOptions(options: DeleteOptions): void {
+  const { propagationPolicy: policy, orphanDependents, dryRun = [] } = options;
+  const excluded = options[unsafeDeleteOption] === true ? optionsThatNeedTheObject : [];
   const errors = [
     ...(policy !== undefined && orphanDependents !== undefined
       ? [invalidField('propagationPolicy', policy, 'orphanDependents and deletionPropagation cannot be both set')]
@@ -25,8 +37,17 @@ export function checkDeleteOptions({ propagationPolicy: policy, orphanDependents
       ? []
       : [notSupported('propagationPolicy', policy, [...policies, 'nil'])]),
     ...(dryRun.every((value) => value === 'All') ? [] : [notSupported('dryRun', dryRun, ['All'])]),
+    ...excluded
+      .filter((name) => options[name] !== undefined)
+      .map((name) => invalidField(unsafeDeleteOption, true, `cannot be set together with .${name}`)),
   ];
-  if (errors.length > 0) throw invalidObject({ group: 'meta.k8s.io', kind: 'DeleteOptions' }, '', errors);
+  if (errors.length > 0) throw invalidObject(optionsKind, '', errors);
+}
+
+/** @throws ApiError Invalid if the options ask for an unsafe delete, which this kind of `request` does not support. */
+export function rejectUnsafeDelete(options: DeleteOptions, request: string): void {
+  if (options[unsafeDeleteOption] === true)
+    throw invalidObject(optionsKind, '', [invalidField(unsafeDeleteOption, true, `is not allowed with ${request}`)]);
 }
 
 /** Returns the requested propagation policy, from either `propagationPolicy` or the deprecated `orphanDependents`. */

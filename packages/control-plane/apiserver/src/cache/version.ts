@@ -206,7 +206,7 @@ export function decodeStored(value: Uint8Array): KubeObject {
 /** Returns the error of a list or a watch that would omit the object at this key. */
 export function unreadableValue(key: string): ApiError {
   return internalError(
-    `the value at ${key} can't be decrypted or decoded: get that object for the reason, and then restore its encryption key, or delete the value from the store`,
+    `the value at ${key} can't be decrypted or decoded: get that object for the reason, and then restore its encryption key, or delete it with the option ignoreStoreReadErrorWithClusterBreakingPotential`,
   );
 }
 

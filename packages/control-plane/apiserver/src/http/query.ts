@@ -13,6 +13,7 @@ import {
   invalidObject,
   queryFlag,
   unsupportedField,
+  unsafeDeleteOption,
 } from '@flotilla/api';
 import type { Exchange } from './exchange.ts';
 import type { ListOptions, WatchOptions } from '../registry/read-options.ts';
@@ -134,7 +135,9 @@ export function parseDeleteQuery(query: URLSearchParams, body: DeleteOptions): D
   const gracePeriodSeconds = integer(query, 'gracePeriodSeconds');
   const propagationPolicy = query.get('propagationPolicy') ?? undefined;
   const orphanDependents = queryFlag(query, 'orphanDependents');
+  const isUnsafe = queryFlag(query, unsafeDeleteOption);
   return {
+    ...(isUnsafe !== undefined && { [unsafeDeleteOption]: isUnsafe }),
     ...(gracePeriodSeconds !== undefined && { gracePeriodSeconds }),
     ...(propagationPolicy !== undefined && { propagationPolicy }),
     ...(orphanDependents !== undefined && { orphanDependents }),

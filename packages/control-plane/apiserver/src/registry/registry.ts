@@ -17,10 +17,13 @@ import {
   methodNotAllowed,
   notFound,
   groupResourceOf,
+  rejectUnsafeDelete,
   servedPart,
+  unsafeDeleteOption,
 } from '@flotilla/api';
 import type { AdmissionAttributes, ShownType } from '../admission/plugin.ts';
 import { clusterReaders } from '../admission/cluster-reader.ts';
+import type { Authorizer } from '../authorization/authorizer.ts';
 import type { KindCache } from '../cache/kind-cache.ts';
 import type { KindCaches } from '../cache/kind-caches.ts';
 import { type Version, answeredVersion, parseVersion, storedVersion } from '../cache/version.ts';
@@ -36,6 +39,7 @@ import { servedObject } from '../cache/served-versions.ts';
 import type { StandingWatches } from './standing-watches.ts';
 import { readCached } from '../cache/stored-object.ts';
 import { type Transacted, transactWrite } from './transact.ts';
+import { deleteUnreadable } from './unsafe-deletion.ts';
 import { watchObjects } from './watch.ts';
 import {
   type AdmittedRequest,
@@ -51,6 +55,7 @@ export interface RegistryOptions extends Omit<WriteSources, 'lives' | 'cacheOf' 
   readonly freshness: Freshness;
   readonly standing: StandingWatches;
   readonly caches: KindCaches;
+  readonly authorizer: Authorizer;
 }
 
 const plainDeletion: AdmittedRequest = { operation: 'DELETE', subresource: '' };
@@ -177,6 +182,8 @@ export function createRegistry(options: RegistryOptions): Registry {
     },
 
     async delete(target, deleteOptions, context, request) {
+      if (deleteOptions[unsafeDeleteOption] === true)
+        return deleteUnreadable(options, target, deleteOptions, deletionContext(context, deleteOptions));
       const { type, object } = await remove(target, deleteOptions, context, request);
       if (type !== 'delete' || target.kind.resource.strategy.deleteAnswer === 'object')
         return target.kind.fromStored(object);
@@ -184,6 +191,7 @@ export function createRegistry(options: RegistryOptions): Registry {
     },
 
     async deleteCollection(target, selector, deleteOptions, context) {
+      rejectUnsafeDelete(deleteOptions, 'DELETECOLLECTION');
       const { versions } = await registry.list(target, selector, context);
       const ended: Version[] = [];
       for (const version of versions) {
@@ -195,6 +203,10 @@ export function createRegistry(options: RegistryOptions): Registry {
     },
   };
   return registry;
+}
+
+function deletionContext(context: WriteContext, options: DeleteOptions): WriteContext {
+  return { ...context, dryRun: context.dryRun || (options.dryRun ?? []).includes('All'), options };
 }
 
 /**
@@ -211,8 +223,7 @@ function objectRemover(
     context: WriteContext,
     request: AdmittedRequest = plainDeletion,
   ): Promise<Transacted> => {
-    const dryRun = context.dryRun || (deleteOptions.dryRun ?? []).includes('All');
-    const write = { ...context, dryRun, options: deleteOptions };
+    const write = deletionContext(context, deleteOptions);
     const { resource } = target.kind;
     for (const warning of resource.strategy.deleteWarnings?.(deleteOptions) ?? []) context.warn(warning);
     const cache = caches.of(resource);

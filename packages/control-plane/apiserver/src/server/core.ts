@@ -118,7 +118,7 @@ export function startCore(options: ApiServerOptions, address: () => string): Cor
   const admission = createAdmission(options, settings, () => access.authorizer);
   const storage = openStorage(options, settings);
   const access: Access = createAccess(options, { ...settings, ...storage, address });
-  const resources = createResources(options, { ...settings, ...storage }, admission);
+  const resources = createResources(options, { ...settings, ...storage }, admission, access.authorizer);
   const flow = createFlowControl({
     seats: (options.maxRequestsInFlight ?? 400) + (options.maxMutatingRequestsInFlight ?? 200),
     maxWaitMs: settings.requestTimeoutMs / 4,
@@ -249,6 +249,7 @@ function createResources(
   { serviceNodePortRange: nodePortRange = '30000-32767', admissionPlugins }: ApiServerOptions,
   { kinds, serviceRanges, client, storeWatch, caches, freshness, clock, randomness, logger }: Settings & Storage,
   admission: Admission,
+  authorizer: Authorizer,
 ): Resources {
   const servicesOnNodes = (): readonly Service[] => {
     if (admissionPlugins?.enabled.includes(serviceIsolation.name) !== true) return [];
@@ -281,6 +282,7 @@ function createResources(
     freshness,
     standing,
     admission,
+    authorizer,
     behaviorOf,
     clock,
     randomness,

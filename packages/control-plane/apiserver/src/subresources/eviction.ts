@@ -12,6 +12,7 @@ import {
   matchToRequestUrl,
   bodyType,
   checkDeleteOptions,
+  rejectUnsafeDelete,
   checkPreconditions,
   decodeBody,
   evictionModel,
@@ -78,6 +79,7 @@ export function evictionHandler(registry: Registry, clock: Clock): SubresourceHa
   const evict = async (target: Target, options: DeleteOptions, context: WriteContext): Promise<void> => {
     // Validate the options first, because the delete would reject them only after the budget had been decremented.
     checkDeleteOptions(options);
+    rejectUnsafeDelete(options, 'an eviction');
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
       const pod = (await registry.get(target, '', '', context)) as Pod;
       checkPreconditions(options.preconditions ?? {}, pod, target);
