@@ -55,7 +55,7 @@ export async function sendWhole(
   return sentBytes;
 }
 
-function acceptsGzip({ headers }: HttpRequest): boolean {
+export function acceptsGzip({ headers }: HttpRequest): boolean {
   return /(?:^|,)\s*gzip\s*(?:,|$)/.test(headers['accept-encoding']?.toString() ?? '');
 }
 

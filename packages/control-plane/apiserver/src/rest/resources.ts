@@ -21,6 +21,7 @@ import type { Registry } from '../registry/registry.ts';
 import type { Dispatch } from '../subresources/dispatch.ts';
 import { readObject, readPatch } from '../http/body.ts';
 import type { Answer, Body, Exchange, StreamAnswer } from '../http/exchange.ts';
+import { gzipStream } from '../http/gzip-stream.ts';
 import { negotiateResponseFormat } from '../http/negotiate.ts';
 import {
   parseDeleteQuery,
@@ -35,6 +36,8 @@ import {
 import { type Rendering, objectIn, renderObject, renderWatchOutput } from '../http/render.ts';
 import { listMeta, renderList } from '../http/render-list.ts';
 import type { ResourcePath } from '../http/resource-path.ts';
+import { acceptsGzip } from '../http/send.ts';
+import { isTakenOver } from '../http/upgrade.ts';
 import { warningHeaders } from '../http/warnings.ts';
 import type { Fence } from '../elections/fence.ts';
 
@@ -180,7 +183,10 @@ class ResourceRequest {
       .watch({ ...this.target, name: '' }, options, this.#exchange)
       .catch(expiryInStream);
     const headers = { 'content-type': this.#rendering.format.streamType, ...warningHeaders(this.#warnings) };
-    return { code: 200, headers, chunks: lines(outputs, this.#rendering) };
+    const answer = { code: 200, headers, chunks: lines(outputs, this.#rendering) };
+    const { request } = this.#exchange;
+    const isWatchList = options.sendInitialEvents === true && options.allowWatchBookmarks;
+    return isWatchList && acceptsGzip(request) && !isTakenOver(request) ? gzipStream(answer) : answer;
   }
 
   async write(operation: 'create' | 'update' | 'patch'): Promise<Answer> {
