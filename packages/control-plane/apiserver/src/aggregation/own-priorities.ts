@@ -28,7 +28,7 @@ const builtin: Readonly<Record<string, readonly [group: number, versions: Readon
   'flowcontrol.apiserver.k8s.io': [16_100, { v1: 21 }],
   'storagemigration.k8s.io': [15_800, { v1: 15 }],
   // These are the priorities that metrics-server uses in its APIService.
-  'metrics.k8s.io': [100, { v1beta1: 100 }],
+  'metrics.k8s.io': [100, { v1: 100, v1beta1: 100 }],
 };
 
 /** The API group of the APIService kind. This group has no APIService itself, and is listed first in discovery. */

@@ -8,13 +8,17 @@ import {
   apiServiceName,
   groupDiscoveryList,
   groupsInOrder,
+  nodeMetrics,
 } from '@flotilla/api';
 import type { ApiView } from '../aggregation/api-view.ts';
 import { ownPriority } from '../aggregation/own-priorities.ts';
 
 export function servedGroups(kinds: readonly Kind[], { priorities, aggregated }: ApiView): readonly GroupDiscovery[] {
   const elsewhere = new Set(aggregated.map(apiServiceName));
-  const own = groupDiscoveryList(kinds, 'named').items.flatMap(({ metadata: { name: group = '' }, versions }) =>
+  // A metrics server replaces every version of the built-in API. Otherwise clients would prefer a version that it lacks.
+  const hasMetricsServer = aggregated.some(({ group }) => group === nodeMetrics.group);
+  const local = kinds.filter(({ group }) => !hasMetricsServer || group !== nodeMetrics.group);
+  const own = groupDiscoveryList(local, 'named').items.flatMap(({ metadata: { name: group = '' }, versions }) =>
     versions
       .filter(({ version }) => !elsewhere.has(apiServiceName({ group, version })))
       .map((discovery): VersionOfGroup => ({ group, discovery })),

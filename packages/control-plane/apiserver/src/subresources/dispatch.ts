@@ -17,7 +17,7 @@ import { parseSelection } from '../registry/selection.ts';
 export interface SubresourceHandler {
   /**
    * Lists the objects of a virtual resource, which is computed on request and never stored. Returns the objects in the
-   * target's namespace, or at least the object that the target names.
+   * target's namespace, or at least the object that the target names, in the resource's first version.
    */
   list?(target: Target, context: RequestContext): Promise<readonly KubeObject[]>;
   create?(target: Target, body: string, context: WriteContext, fieldManager: string): Promise<KubeObject | Status>;
@@ -71,10 +71,12 @@ export function createDispatch(registry: Registry, handlers: SubresourceHandlers
         const version = await registry.version(target, resourceVersion, context);
         return { object: () => objectIn(kind, version), json: bytesIn(kind, version) };
       }
-      const found = handler?.list
-        ? (await handler.list(target, context)).find(({ metadata }) => metadata.name === name)
-        : await registry.get(target, subresource, resourceVersion, context);
-      if (found) return { object: () => found };
+      if (!handler?.list) {
+        const object = await registry.get(target, subresource, resourceVersion, context);
+        return { object: () => object };
+      }
+      const found = (await handler.list(target, context)).find(({ metadata }) => metadata.name === name);
+      if (found) return { object: () => kind.fromStored(found) };
       throw notFound(groupResourceOf(target), target.name);
     },
 

@@ -344,8 +344,12 @@ t.test(
     const metadata = { name: 'v1beta1.metrics.k8s.io' };
     const untilCode = (code: number): Promise<void> =>
       until(async () => (await client.get('/apis/metrics.k8s.io/v1beta1')).code, { equals: code });
+    const versions = async () => (await client.get('/apis')).text.match(/(?<="groupVersion":"metrics\.k8s\.io\/)\w+/gu);
+    t.same(new Set(await versions()), new Set(['v1', 'v1beta1']));
+    t.match((await client.get('/apis/metrics.k8s.io/v1/nodes')).json, { apiVersion: 'metrics.k8s.io/v1' });
     if (!t.equal((await client.create(apiServices, { ...apiService(spec), metadata })).code, 201)) return;
     await untilCode(503);
+    t.same(new Set(await versions()), new Set(['v1beta1']), 'kubectl would prefer a built-in v1');
     await client.remove(`${apiServices}/${metadata.name}`);
     await untilCode(200);
   },

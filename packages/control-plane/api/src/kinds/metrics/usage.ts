@@ -3,9 +3,10 @@
  * server queries the kubelets on every request.
  */
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
-import { defineKind } from '../../registration/define-kind.ts';
-import type { NodeMetrics, PodMetrics } from '../../object.ts';
+import { type VersionDefinition, defineKind } from '../../registration/define-kind.ts';
+import type { KubeObject, NodeMetrics, PodMetrics } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
+import type { Model } from '../../schema/schema.ts';
 
 const shared = {
   group: 'metrics.k8s.io',
@@ -13,6 +14,16 @@ const shared = {
   nameRule: () => [],
   verbs: ['get', 'list'],
 } as const;
+
+/** The two versions have the same fields. */
+function inV1<T extends KubeObject>(model: Model<KubeObject>): VersionDefinition<KubeObject, T> {
+  return {
+    version: 'v1',
+    model,
+    toStored: (object) => ({ ...object, apiVersion: `${shared.group}/${shared.version}` }) as T,
+    fromStored: (object) => ({ ...object, apiVersion: `${shared.group}/v1` }),
+  };
+}
 
 const window = { name: 'Window', description: 'The time window over which CPU usage was measured.' };
 
@@ -23,6 +34,7 @@ export const nodeMetrics = defineKind<NodeMetrics>({
   namespaced: false,
   storagePrefix: '/registry/metrics.k8s.io/nodes/',
   model: loadModel('metrics/v1beta1', 'NodeMetrics'),
+  otherVersions: [inV1(loadModel('metrics/v1', 'NodeMetrics'))],
   columns: [
     nameColumn,
     textColumn({ name: 'CPU', description: 'CPU in use.' }, ({ usage }) => usage['cpu'] ?? ''),
@@ -38,5 +50,6 @@ export const podMetrics = defineKind<PodMetrics>({
   namespaced: true,
   storagePrefix: '/registry/metrics.k8s.io/pods/',
   model: loadModel('metrics/v1beta1', 'PodMetrics'),
+  otherVersions: [inV1(loadModel('metrics/v1', 'PodMetrics'))],
   columns: [nameColumn, textColumn(window, (object) => object.window), ageColumn],
 });
