@@ -42,6 +42,7 @@ export function createApiServerDaemon({ checkCluster, dashboardDirectory }: ApiS
         throw new OperatingError('INVALID_OPTIONS', '--cluster-state-dir needs the flotilla command');
       const server: Awaited<ReturnType<typeof startApiServer>> = await startApiServer({
         ...(await apiServerOptions(flags)),
+        flags,
         cacheWarmUpDelayMs,
         ...(dashboardDirectory !== undefined && { dashboardDirectory }),
         checkCluster:

@@ -12,7 +12,6 @@ import {
   defaultIdentity,
   grpcEngineFlag,
   leaseDurationFlag,
-  metricsPorts,
   monitoringFlags,
   parseLeaseSeconds,
   parseMonitoringFlags,
@@ -40,7 +39,7 @@ export interface ControllersHost {
 export const createControllersDaemon = (host: ControllersHost = {}): Daemon<typeof table> => ({
   flags: table,
   async start(flags, { logger }) {
-    const { metrics, serve } = parseMonitoringFlags(flags, metricsPorts.controllers);
+    const { metrics, serve } = parseMonitoringFlags(flags, 'controllers');
     const clientOptions = {
       kubeconfig: flags.kubeconfig,
       transport: flags['api-transport'],

@@ -10,7 +10,6 @@ import {
   defaultIdentity,
   grpcEngineFlag,
   leaseDurationFlag,
-  metricsPorts,
   monitoringFlags,
   parseLeaseSeconds,
   parseMonitoringFlags,
@@ -32,7 +31,7 @@ export const daemon: Daemon<typeof table> = {
   flags: table,
   async start(flags, { logger }) {
     const configuration = flags.config === undefined ? undefined : await readConfiguration(flags.config);
-    const { metrics, serve } = parseMonitoringFlags(flags, metricsPorts.scheduler);
+    const { metrics, serve } = parseMonitoringFlags(flags, 'scheduler');
     const clientOptions = {
       kubeconfig: flags.kubeconfig ?? configuration?.kubeconfig,
       transport: flags['api-transport'],

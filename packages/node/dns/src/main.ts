@@ -6,7 +6,6 @@ import { startDns } from './start.ts';
 import {
   clientFlags,
   impersonationFlag,
-  metricsPorts,
   monitoringFlags,
   parseMonitoringFlags,
   startWithClient,
@@ -24,7 +23,7 @@ const table = {
 export const daemon: Daemon<typeof table> = {
   flags: table,
   start(flags, { logger }) {
-    const { metrics, serve } = parseMonitoringFlags(flags, metricsPorts.dns);
+    const { metrics, serve } = parseMonitoringFlags(flags, 'dns');
     const log = logger(parseLogLevel(flags['log-level']));
     const clientOptions = {
       kubeconfig: flags.kubeconfig,

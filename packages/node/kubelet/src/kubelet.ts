@@ -54,7 +54,12 @@ import { createAccess, type AuthorizationMode } from './server/access.ts';
 import { kubeletMetrics, type KubeletMetrics, volumeMetrics } from './stats/own-metrics.ts';
 import { withOperationMetrics } from './stats/runtime-metrics.ts';
 import type { FormerLayers } from './docker/replicas.ts';
-import { startKubeletServer, type KubeletServer, type KubeletTls } from './server/kubelet-server.ts';
+import {
+  startKubeletServer,
+  type KubeletServer,
+  type KubeletServerOptions,
+  type KubeletTls,
+} from './server/kubelet-server.ts';
 import { createUsage, type Usage } from './stats/usage.ts';
 import type { NodeCsi } from './volume/csi-volumes.ts';
 import { type PodFreezer, createPodFreezer } from './volume/pod-freezer.ts';
@@ -126,6 +131,7 @@ export interface KubeletOptions {
      * false.
      */
     readonly anonymousAuth?: boolean;
+    readonly flags?: KubeletServerOptions['flags'];
     /** Whether `/logs/` serves the node's /var/log. Default: false. */
     readonly servesNodeLogs?: boolean;
     /** Measures the node and returns the response body for `/flotilla/report`. Default: that path is not served. */

@@ -12,7 +12,6 @@ import { type Daemon, daemonMain, parseLogLevel } from '@flotilla/base/daemon';
 import {
   clientFlags,
   impersonationFlag,
-  metricsPorts,
   monitoringFlags,
   parseMonitoringFlags,
   startWithClient,
@@ -30,7 +29,7 @@ export const daemon: Daemon<typeof table> = {
   flags: table,
   start(flags, { logger, clock }) {
     const log = logger(parseLogLevel(flags['log-level']));
-    const { metrics, serve } = parseMonitoringFlags(flags, metricsPorts.proxy);
+    const { metrics, serve } = parseMonitoringFlags(flags, 'proxy');
     const nodeName = flags['hostname-override'] ?? hostname().toLowerCase();
     const probing = { isEnabled: flags['probe-nodes'], nodeName, clock, logger: log };
     const clientOptions = {

@@ -22,6 +22,7 @@ import { serveHttp } from '../support/bench.ts';
 const parse = (line: string, usualPort = 1) =>
   parseMonitoringFlags(
     { ...parseOptions(monitoringFlags, { argv: line.split(' ').filter(Boolean), env: {} }), kubeconfig: 'own' },
+    'scheduler',
     usualPort,
   );
 
@@ -59,10 +60,10 @@ const [alice, bob, proxy, serving] = await Promise.all([
 ]);
 
 /** Serves HTTPS with an authorizer that denies everything. `identify` returns the user that the denial names. */
-async function serveSecurely(t: Test, line: string) {
+async function serveSecurely(t: Test, line: string, { allowed = false } = {}) {
   const { kubeconfig } = await serveHttp(
     t,
-    (_, response) => void response.end('{"metadata":{},"status":{"allowed":false}}'),
+    (_, response) => void response.end(JSON.stringify({ metadata: {}, status: { allowed } })),
   );
   const root = createDirectory(t, { ...serving, alice: alice.authority, proxy: proxy.authority });
   const flags =
@@ -74,15 +75,14 @@ async function serveSecurely(t: Test, line: string) {
   const request = {
     host: '127.0.0.1',
     port,
-    path: '/metrics',
     ca: serving.certificate,
     agent: false,
     headers: { 'X-Remote-User': 'carol', 'X-Published': 'dave' },
   };
-  async function identify({ cert, key }: typeof alice): Promise<string> {
+  async function identify({ cert, key }: typeof alice, path = '/metrics'): Promise<string> {
     const body = await new Promise<string>(
       (resolve, reject) =>
-        void get({ ...request, cert, key }, (response) => resolve(text(response))).on('error', reject),
+        void get({ ...request, path, cert, key }, (response) => resolve(text(response))).on('error', reject),
     );
     return /User "(.*?)"/.exec(body)?.[1] ?? body;
   }
@@ -150,7 +150,9 @@ void t.test(
     ] as const) {
       const { identify } = await serveSecurely(t, line);
       await t.resolves(
-        until(async () => (await Promise.all([alice, bob, proxy].map(identify))).join(' '), { equals: users }),
+        until(async () => (await Promise.all([alice, bob, proxy].map((one) => identify(one)))).join(' '), {
+          equals: users,
+        }),
         line,
       );
     }
@@ -177,3 +179,13 @@ void t.test(
     }
   },
 );
+
+void t.test('/flagz and /statusz are served only at the secure port, and only to authorized users', async (t) => {
+  const allowing = await serveSecurely(t, '--client-ca-file=./alice', { allowed: true });
+  t.match(await allowing.identify(alice, '/flagz'), /^bind-address=127\.0\.0\.1$/mu);
+  t.match(await allowing.identify(alice, '/statusz'), /^kube-scheduler statusz/u);
+  const denying = await serveSecurely(t, '--client-ca-file=./alice');
+  t.equal(await denying.identify(alice, '/flagz'), 'alice');
+  const { port } = await serve(t, '--health-address=127.0.0.1:PORT');
+  t.equal((await fetch(`http://127.0.0.1:${port}/flagz`)).status, 404);
+});

@@ -29,12 +29,21 @@ import {
   type EndpointOptions,
   Metrics,
   buildInfo,
+  createDebugPages,
   createEndpoints,
   buildGauge,
   processMetrics,
 } from '@flotilla/base/metrics';
 import { type FrontProxySettings, frontProxies, frontProxyNames, frontProxyOptionTable } from '@flotilla/wire';
 import { type StartedDaemon, selfSignedCertificate } from '@flotilla/base/daemon';
+import { metricsPorts } from './metrics-ports.ts';
+
+const kubernetesNames = {
+  scheduler: 'kube-scheduler',
+  controllers: 'kube-controller-manager',
+  proxy: 'kube-proxy',
+  dns: 'dns',
+};
 
 const file = (help: string) => ({ kind: 'string', placeholder: 'FILE', help }) as const;
 
@@ -91,9 +100,13 @@ export interface Monitoring {
 
 /**
  * Reads the monitoring flags, and returns the metrics registry and a function that starts the servers.
- * @param usualPort the default secure port of the same component in Kubernetes
+ * @param usualPort the default secure port. Default: that of the same component in Kubernetes
  */
-export function parseMonitoringFlags(flags: Flags, usualPort: number): Monitoring {
+export function parseMonitoringFlags(
+  flags: Flags,
+  component: keyof typeof metricsPorts,
+  usualPort: number = metricsPorts[component],
+): Monitoring {
   const { 'bind-address': bindAddress, 'health-address': plainAddress } = flags;
   const securePort = flags['secure-port'] ?? (bindAddress === undefined ? 0 : usualPort);
   if (securePort === 0 && plainAddress === undefined)
@@ -104,9 +117,15 @@ export function parseMonitoringFlags(flags: Flags, usualPort: number): Monitorin
     metrics,
     async serve(daemon, { client, logger, election, ...served }) {
       if (election) metrics.collect(() => [leaderStatus(election)]);
-      const endpoints = createEndpoints({ ...served, metrics });
+      const plain = createEndpoints({ ...served, metrics });
+      const name = kubernetesNames[component];
+      const pages = createDebugPages({ name, version: gitVersion, flags, paths: [...plain.keys()] });
+      // The flags are never shown without authentication.
+      const authenticated = new Map(plain);
+      for (const [path, respond] of pages) authenticated.set(path, { isPublic: false, respond });
       const ends: EndStep[] = [() => daemon.close()];
       const listen = async (host: string, port: number, secure?: SecureServing): Promise<void> => {
+        const endpoints = secure ? authenticated : plain;
         const server = await startMetricsServer({ host, port, endpoints, secure, logger });
         ends.unshift(() => server.close());
         logger.info('health and metrics are served', { port: server.port });

@@ -137,7 +137,7 @@ async function respond(
     secure && endpoint?.isPublic !== true
       ? await rejectionOf({ access: secure.access, proxies }, request, reviewed)
       : undefined;
-  return rejection ?? endpoint?.respond() ?? { code: 404, text: '404 page not found' };
+  return rejection ?? endpoint?.respond(request.headers.accept) ?? { code: 404, text: '404 page not found' };
 }
 
 async function rejectionOf(

@@ -1,10 +1,18 @@
 /** Resolves a request to its route, which is either a resource or a non-resource URL. Resolving has no side effects. */
-import { type Metrics, expositionType, prefersProtobuf, protobufExpositionType } from '@flotilla/base/metrics';
+import {
+  type FlagValues,
+  type Metrics,
+  createDebugPages,
+  expositionType,
+  prefersProtobuf,
+  protobufExpositionType,
+} from '@flotilla/base/metrics';
 import {
   type ElectionReport,
   type Kind,
   type LiveKinds,
   type StoreMembers,
+  gitVersion,
   methodNotAllowed,
   serverTokens,
   statusPath,
@@ -53,6 +61,7 @@ export interface RouterOptions {
   /** Serves downloads of the cluster's shared images. Undefined if this server shares no images. */
   readonly sharedImages: Route['answer'] | undefined;
   readonly metrics: Metrics;
+  readonly flags: FlagValues;
   readonly dashboard: Dashboard | undefined;
   readonly elections: (signal: AbortSignal) => Promise<ElectionReport>;
   readonly members: (signal: AbortSignal) => Promise<StoreMembers>;
@@ -64,6 +73,8 @@ const readMethods = new Set(['GET', 'HEAD', 'OPTIONS']);
 
 export function createRouter(options: RouterOptions): (asked: RouteRequest) => Route {
   const { kinds, count, missing, resources, documents, health, tokenDocuments, metrics, dashboard, findings } = options;
+  const paths = ['/healthz', '/livez', '/metrics', '/readyz', '/version'];
+  const debugPages = createDebugPages({ name: 'kube-apiserver', version: gitVersion, flags: options.flags, paths });
 
   const resourceRoute = (path: ResourcePath, { method, url, isUpgrade }: RouteRequest): Route => {
     // An upgrade through `nodes/proxy` is authorized as `create`, although it uses GET, because it can run commands in
@@ -91,6 +102,8 @@ export function createRouter(options: RouterOptions): (asked: RouteRequest) => R
     if (pathname === '/version' || pathname === '/version/') return jsonAnswer(200, versionInfo);
     if (pathname === '/metrics') return await scrape(metrics, exchange);
     if (pathname === '/metrics/slis') return metricsAnswer(await health.slis());
+    const page = debugPages.get(pathname)?.(exchange.request.headers.accept);
+    if (page) return { code: page.code, headers: { 'content-type': page.type ?? 'text/plain' }, body: page.text };
     if (pathname === electionsPath) return jsonAnswer(200, await options.elections(exchange.signal));
     if (pathname === '/flotilla/members') return jsonAnswer(200, await options.members(exchange.signal));
     if (findings && pathname === statusPath) return jsonAnswer(200, await findings.report());

@@ -1,6 +1,7 @@
 /** The options of `startApiServer`. `flags.ts` derives them from command-line flags. */
 import type { LiveKinds, StatusReport } from '@flotilla/api';
 import type { Clock, Logger, Randomness } from '@flotilla/base';
+import type { FlagValues } from '@flotilla/base/metrics';
 import type { ChannelTls } from '@flotilla/wire';
 import type { PluginSettings } from '../admission/plugins/configuration.ts';
 import type { PluginChoice } from '../admission/plugins/order.ts';
@@ -92,6 +93,8 @@ export interface ApiServerOptions extends AccessOptions {
    * The directory of an image store whose blobs are served under `/flotilla/images/`. Default: no images are served.
    */
   readonly sharedImagesDirectory?: string | undefined;
+  /** The flags that `/flagz` lists. Default: none. */
+  readonly flags?: FlagValues;
   /** Aborts the server's startup while it is waiting for the store. */
   readonly signal?: AbortSignal;
   readonly clock?: Clock;

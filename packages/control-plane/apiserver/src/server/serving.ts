@@ -185,6 +185,7 @@ function restHandler(
     serverKeys: serverKeys && serverKeysHandler(serverKeys, { registry, objects: access.objects }),
     sharedImages: sharedImagesDirectory === undefined ? undefined : sharedImagesHandler(sharedImagesDirectory),
     metrics: core.metrics,
+    flags: options.flags ?? {},
     dashboard:
       dashboardDirectory === undefined
         ? undefined

@@ -15,7 +15,8 @@ export interface Endpoint {
    * True if the endpoint needs no authentication. The health endpoints are public, because probes send no credentials.
    */
   readonly isPublic: boolean;
-  respond(): PlainResponse | Promise<PlainResponse>;
+  /** @param accept the request's `Accept` header. */
+  respond(accept?: string): PlainResponse | Promise<PlainResponse>;
 }
 
 export interface EndpointOptions {

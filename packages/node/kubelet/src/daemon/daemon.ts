@@ -237,6 +237,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
       servesNodeLogs: flags['enable-system-log-handler'],
       anonymousAuth: flags['anonymous-auth'],
       report: reporter.report,
+      flags,
     },
     ownCertificates: node.ownCertificates,
     metrics,

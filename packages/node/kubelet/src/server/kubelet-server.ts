@@ -8,7 +8,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
-import type { Pod } from '@flotilla/api';
+import { type Pod, gitVersion } from '@flotilla/api';
 import {
   type Clock,
   type Logger,
@@ -17,7 +17,13 @@ import {
   errorMessageOf,
   tlsHandshakeTimeoutMs,
 } from '@flotilla/base';
-import { type HealthMetrics, type Metrics, expositionType } from '@flotilla/base/metrics';
+import {
+  type FlagValues,
+  type HealthMetrics,
+  type Metrics,
+  createDebugPages,
+  expositionType,
+} from '@flotilla/base/metrics';
 import type { RuntimeService, StatsService, StreamingService } from '@flotilla/cri';
 import { oneHandshake } from '@flotilla/wire';
 import { cadvisorMetrics, resourceMetrics } from '../stats/exposition.ts';
@@ -55,6 +61,8 @@ export interface KubeletServerOptions {
   probeCounts(): readonly PodProbeCount[];
   /** The kubelet's configuration, which is served at `/configz`. */
   readonly configuration: object;
+  /** The flags that `/flagz` lists. Default: none. */
+  readonly flags?: FlagValues | undefined;
   /** Measures the node and returns the response body for `/flotilla/report`. Default: that path is not served. */
   readonly report?: (query: URLSearchParams) => Promise<object>;
 }
@@ -230,6 +238,9 @@ async function route(options: KubeletServerOptions, request: IncomingMessage, re
     response.writeHead(200, { 'Content-Type': type }).end(text);
     return;
   }
+  const described = { name: 'kubelet', version: gitVersion, flags: options.flags ?? {}, paths: Object.keys(documents) };
+  const page = createDebugPages(described).get(url.pathname)?.(request.headers.accept);
+  if (page) return void response.writeHead(page.code, { 'Content-Type': page.type ?? 'text/plain' }).end(page.text);
   const [root, ...segments] = url.pathname.slice(1).split('/').map(decode);
   if (root === 'logs' && options.logDirectory !== undefined)
     return serveNodeLog(options.logDirectory, { segments, query: url.searchParams, response });

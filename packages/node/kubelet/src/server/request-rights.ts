@@ -17,6 +17,8 @@ const subresources: Readonly<Record<string, readonly string[]>> = {
   logs: ['log'],
   healthz: ['healthz', 'proxy'],
   configz: ['configz', 'proxy'],
+  flagz: ['configz'],
+  statusz: ['statusz'],
   pods: ['pods', 'proxy'],
   runningpods: ['pods', 'proxy'],
 };

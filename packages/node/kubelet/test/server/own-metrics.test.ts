@@ -18,6 +18,12 @@ t.test('the kubelet serves its own metrics at /metrics and probe metrics at /met
   t.match((await bench.get('/metrics/probes')).text, `prober_probe_total{${labels},result="successful"} `);
 });
 
+t.test('the kubelet serves /statusz and /flagz', async (t) => {
+  const bench = await openKubelet(t);
+  t.match((await bench.get('/statusz')).text, /^kubelet statusz.*Paths: \/configz \/flagz /su);
+  t.match((await bench.get('/flagz')).text, /^kubelet flagz/u);
+});
+
 t.test(
   "the kubelet's /configz reports its settings under Kubernetes' field names, and contains no private key",
   async (t) => {

@@ -37,6 +37,8 @@ t.test('each request needs a verb on a subresource of the node', (t) => {
     ['PUT /logs', ['update', 'log']],
     ['PATCH /healthz', ['patch', 'healthz', 'proxy']],
     ['DELETE /configz', ['delete', 'configz', 'proxy']],
+    ['GET /flagz', ['get', 'configz']],
+    ['GET /statusz', ['get', 'statusz']],
     ['TRACE /pods', ['', 'pods', 'proxy']],
     ['GET /runningpods', ['get', 'pods', 'proxy']],
     ['GET /constructor', ['get', 'proxy']],
