@@ -3,8 +3,8 @@
  * optional field may be absent or `undefined`.
  *
  * The index exports every section as a namespace (`autoscalingV2.MetricSpec`). It also exports a type under its plain
- * name if no other section uses that name. If several sections do, the plain name goes to meta/v1 or else to core/v1,
- * if either has it.
+ * name if no other section uses that name. If several sections do, the plain name goes to meta/v1, core/v1 or
+ * metrics/v1beta1, if one of them has it.
  */
 import { isObject, isPresent, isTypeMeta, typeWord } from './read-facts.js';
 
@@ -116,7 +116,7 @@ function plainNames(facts) {
   const homes = new Map();
   for (const [section, { structs }] of facts)
     for (const name of structs.keys()) homes.set(name, [...(homes.get(name) ?? []), section]);
-  const first = (sections) => sections.length === 1 || ['meta/v1', 'core/v1'].includes(sections[0]);
+  const first = (sections) => sections.length === 1 || ['meta/v1', 'core/v1', 'metrics/v1beta1'].includes(sections[0]);
   return [...homes].filter(([, sections]) => first(sections)).map(([name, [section]]) => [name, section]);
 }
 
