@@ -105,6 +105,11 @@ export interface ClusterReader {
    * "unknown".
    */
   hasNone(kind: Kind): boolean;
+  /**
+   * True if `list` returns static manifests instead of stored objects. Those can't block their own removal, so they also
+   * apply to the API's webhook configurations and policies.
+   */
+  readonly listsStaticManifests?: boolean;
 }
 
 /**

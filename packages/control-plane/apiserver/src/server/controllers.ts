@@ -3,6 +3,7 @@
  */
 import { setMaxListeners } from 'node:events';
 import { createBackoff, errorMessageOf, sleep, unlessAborted } from '@flotilla/base';
+import { followStaticManifests } from '../admission/static/manifests.ts';
 import { keepAuthenticationSettings } from '../aggregation/authentication-settings.ts';
 import { keepOwnApiServices } from '../aggregation/own-api-services.ts';
 import { advertiseServer } from '../bootstrap/kubernetes-service.ts';
@@ -77,6 +78,8 @@ export function startControllers(core: Core, options: ApiServerOptions): void {
   tasks.run('encryption of deployed Secrets', (signal) =>
     core.deployedSecrets.run({ client, address: advertised?.address, clock, logger }, signal),
   );
+  for (const manifests of options.pluginSettings?.staticManifests ?? [])
+    tasks.run(`static manifests of ${manifests.plugin}`, (signal) => followStaticManifests(manifests, core, signal));
   if (intervalMs > 0) tasks.run('compactor', (signal) => runCompactor({ client, clock, logger, intervalMs }, signal));
   if (legacyUses) tasks.run('legacy token tracking', () => legacyUses.run(common));
   if (advertised && range) {

@@ -150,7 +150,7 @@ export const apiServerOptionTable = {
   'admission-control-config-file': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'AdmissionConfiguration with the settings of PodSecurity and ResourceQuota',
+    help: 'AdmissionConfiguration with the settings of PodSecurity and ResourceQuota, and static webhooks and policies',
   },
   'default-not-ready-toleration-seconds': {
     kind: 'integer',

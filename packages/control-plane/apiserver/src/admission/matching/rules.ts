@@ -26,7 +26,7 @@ export interface Matching {
   readonly objectSelector: LabelSelector | undefined;
 }
 
-/** Resources that webhooks and policies never apply to. Otherwise a policy could block its own removal. */
+/** Resources that the API's webhooks and policies never apply to. Otherwise a policy could block its own removal. */
 const exempt = new Set([
   'validatingadmissionpolicies',
   'validatingadmissionpolicybindings',
@@ -111,7 +111,8 @@ export async function matchedVersion(
 ): Promise<Kind | undefined> {
   if (attributes.subject.type === 'consequence') return undefined;
   const { group, resource } = attributes.resource;
-  if (group === 'admissionregistration.k8s.io' && exempt.has(resource)) return undefined;
+  if (group === 'admissionregistration.k8s.io' && exempt.has(resource) && !cluster.listsStaticManifests)
+    return undefined;
   if (wantedVersion(excluded, matchPolicy, attributes)) return undefined;
   const kind = wantedVersion(rules, matchPolicy, attributes);
   if (!kind || !(await objectFits(objectSelector, attributes))) return undefined;

@@ -4,6 +4,8 @@
 import { dirname, resolve } from 'node:path';
 import { type Schema, anything, list, mapping, optional, text } from '@flotilla/base/schema';
 import { checkedConfiguration, invalidConfiguration, readConfiguration } from '../../config/files.ts';
+import { type StaticManifests, readStaticManifests } from '../static/manifests.ts';
+import { staticKinds } from '../static/plugins.ts';
 import { type PodSecuritySettings, podSecuritySchema } from './pod-security/settings.ts';
 import { type LimitedResource, quotaSettingsSchema } from './resource-quota/limited-resources.ts';
 
@@ -11,10 +13,13 @@ import { type LimitedResource, quotaSettingsSchema } from './resource-quota/limi
 export interface PluginSettings {
   readonly podSecurity?: PodSecuritySettings;
   readonly limitedResources?: readonly LimitedResource[];
+  readonly staticManifests?: readonly StaticManifests[];
 }
 
+const apiVersion = text(/^apiserver\.config\.k8s\.io\/v1$/u, 'apiserver.config.k8s.io/v1');
+
 const schema = mapping({
-  apiVersion: text(/^apiserver\.config\.k8s\.io\/v1$/u, 'apiserver.config.k8s.io/v1'),
+  apiVersion,
   kind: text(/^AdmissionConfiguration$/u, 'AdmissionConfiguration'),
   plugins: optional(
     list(
@@ -28,6 +33,15 @@ const schema = mapping({
     [],
   ),
 });
+
+function staticSchemaOf(plugin: string) {
+  const kind = plugin.endsWith('Webhook') ? 'WebhookAdmissionConfiguration' : `${plugin}Configuration`;
+  return mapping({
+    apiVersion,
+    kind: text(new RegExp(`^${kind}$`, 'u'), kind),
+    staticManifestsDir: text(/^\//u, 'an absolute path'),
+  });
+}
 
 /**
  * Reads the plugin settings from an AdmissionConfiguration file.
@@ -43,12 +57,17 @@ export async function readPluginSettings(file: string): Promise<PluginSettings> 
       configuration === undefined && path !== ''
         ? await readConfiguration(resolve(dirname(file), path), pluginSchema)
         : checkedConfiguration(file, configuration, pluginSchema);
-    if (name === 'PodSecurity') {
+    const kinds = staticKinds.get(name);
+    if (kinds) {
+      const { staticManifestsDir } = await read(staticSchemaOf(name));
+      const manifests = await readStaticManifests(staticManifestsDir, { plugin: name, kinds });
+      settings = { ...settings, staticManifests: [...(settings.staticManifests ?? []), manifests] };
+    } else if (name === 'PodSecurity') {
       settings = { ...settings, podSecurity: await read(podSecuritySchema) };
     } else if (name === 'ResourceQuota') {
       settings = { ...settings, limitedResources: (await read(quotaSettingsSchema)).limitedResources };
     } else {
-      const problem = `the plugin ${JSON.stringify(name)} takes no configuration; only PodSecurity and ResourceQuota do`;
+      const problem = `the plugin ${JSON.stringify(name)} takes no configuration; only PodSecurity, ResourceQuota and those of webhooks and policies do`;
       throw invalidConfiguration(file, problem);
     }
   }

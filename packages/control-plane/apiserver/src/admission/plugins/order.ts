@@ -43,6 +43,7 @@ import { suspendedClaims } from './suspended-claims.ts';
 import { taintNodesByCondition } from './taint-nodes-by-condition.ts';
 import { mutatingPolicies } from '../policy/mutating.ts';
 import { validatingPolicies } from '../policy/validating.ts';
+import { reservedStaticNames, withStaticManifests } from '../static/plugins.ts';
 import { mutatingWebhooks } from '../webhook/mutating.ts';
 import { webhookCaller } from '../webhook/review.ts';
 import { validatingWebhooks } from '../webhook/validating.ts';
@@ -134,7 +135,7 @@ export function chosenPlugins(
   if (problems.length > 0) throw new OperatingError('INVALID_OPTIONS', problems.join('\n'));
   const isChosen = ({ name }: AdmissionPlugin): boolean =>
     !disabled.includes(name) && (enabled.includes(name) || !offByDefault.has(name));
-  const { rights, kinds } = dependencies;
+  const { rights, kinds, settings } = dependencies;
   // The plugins that are listed by name below cannot be disabled, because Kubernetes has no admission plugins that
   // correspond to them. `certificateRequester` runs after all other mutations, so that no webhook or policy can change
   // the recorded requester.
@@ -145,7 +146,8 @@ export function chosenPlugins(
     deviceRights(rights.allows),
     podCertificateSigning(rights.allows),
     ingressRestriction,
-    ...all.filter(isChosen),
+    reservedStaticNames,
+    ...all.filter(isChosen).flatMap((plugin) => withStaticManifests(plugin, settings.staticManifests ?? [])),
     disabledAddons,
     blockedIngresses,
     suspendedClaims,

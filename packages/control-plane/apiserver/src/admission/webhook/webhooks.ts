@@ -55,9 +55,9 @@ export async function wantedBy(
   attributes: AdmissionAttributes,
   { cluster, allows }: { readonly cluster: ClusterReader; readonly allows: Allows },
 ): Promise<Kind | undefined> {
-  // Webhooks are never called for this API group, because otherwise a broken webhook could block its own removal.
+  // The API's webhooks are never called for this API group, because otherwise a broken webhook could block its own removal.
   // Admission policies are not subject to this rule.
-  if (attributes.resource.group === 'admissionregistration.k8s.io') return undefined;
+  if (attributes.resource.group === 'admissionregistration.k8s.io' && !cluster.listsStaticManifests) return undefined;
   const { rules = [], matchPolicy, namespaceSelector, objectSelector, matchConditions, failurePolicy } = webhook;
   const kind = await matchedVersion({ rules, matchPolicy, namespaceSelector, objectSelector }, attributes, cluster);
   if (!kind) return undefined;
