@@ -30,7 +30,8 @@ export function toView(snapshot: Snapshot): View {
     (path.startsWith('podIP') && isFinished(snapshot.pod)) ||
     /^initContainerStatuses.*\.lastState\./.test(path) ||
     (path.includes('.lastState.') && all.has(path.replace(/lastState.*/, 'state.terminated.exitCode')));
-  return Object.fromEntries([...all].filter(([path]) => !isCollected(path)));
+  // containerd reports a container's user only from version 2 on.
+  return Object.fromEntries([...all].filter(([path]) => !isCollected(path) && !path.includes('.user.')));
 }
 
 function flatten(path: string, value: unknown): readonly (readonly [string, string])[] {

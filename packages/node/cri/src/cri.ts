@@ -243,6 +243,8 @@ export interface ContainerConfig {
       readonly run_as_group?: { readonly value: number };
       /** Supplementary groups. */
       readonly supplemental_groups?: readonly number[];
+      /** With `Strict`, the user's groups in the image's /etc/group are not added. */
+      readonly supplemental_groups_policy?: 'Strict';
       /** Grants all capabilities that the runtime can give, and all devices. */
       readonly privileged?: boolean;
       /** Capabilities to add to and drop from the runtime's default set, e.g. `NET_ADMIN` or `ALL`. */
@@ -334,6 +336,10 @@ export interface ContainerStatus extends Container {
   readonly message: string;
   /** The absolute path of the container's log file. */
   readonly log_path: string;
+  /** The IDs with which the container's first process starts. Absent if the runtime does not report them. */
+  readonly user?: {
+    readonly linux: { readonly uid: number; readonly gid: number; readonly supplemental_groups: readonly number[] };
+  };
 }
 
 export interface ContainerFilter {

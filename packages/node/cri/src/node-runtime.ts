@@ -120,3 +120,6 @@ export interface RuntimeNotice {
   readonly reason: string;
   readonly message: string;
 }
+
+/** The entry of `rejects` in a runtime that can't leave out the image's groups. The node's status reports that too. */
+export const groupsPolicyField = 'PodSecurityContext.supplementalGroupsPolicy';

@@ -23,7 +23,7 @@ import {
   systemRandomness,
 } from '@flotilla/base';
 import { Metrics, createHealthMetrics } from '@flotilla/base/metrics';
-import type { ImageServers, NodeRuntime } from '@flotilla/cri';
+import { type ImageServers, type NodeRuntime, groupsPolicyField } from '@flotilla/cri';
 import { claimDirectory } from '@flotilla/linux';
 import { createPodRoutes, type NodeIpv6, type PodRouteSettings } from '@flotilla/network';
 import { createPodAdmission } from './admission/admission.ts';
@@ -505,7 +505,19 @@ function nodeSettingsOf(options: KubeletOptions): NodeSettings {
   const { labels = {}, maxPods = kubeletDefaults.maxPods, reserved = [] } = options;
   const hostAddresses = [nodeAddress, ...(ipv6 ? [ipv6.nodeAddress] : [])];
   const thresholds = eviction?.thresholds ?? [];
-  return { nodeName, hostname, labels, hostAddresses, maxPods, dataDirectory, reserved, thresholds, runtimeAdvice };
+  const features = { supplementalGroupsPolicy: !options.runtime.rejects.includes(groupsPolicyField) };
+  return {
+    features,
+    nodeName,
+    hostname,
+    labels,
+    hostAddresses,
+    maxPods,
+    dataDirectory,
+    reserved,
+    thresholds,
+    runtimeAdvice,
+  };
 }
 
 interface ServerDependencies {

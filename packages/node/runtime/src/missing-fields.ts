@@ -3,11 +3,9 @@
  * `docs/reference/pods.md` lists the same fields, and a test checks that the two lists agree.
  */
 import { existsSync, readFileSync } from 'node:fs';
+import { groupsPolicyField } from '@flotilla/cri';
 
-const rejectedEverywhere: readonly string[] = [
-  'PodSecurityContext.supplementalGroupsPolicy',
-  'Container.volumeDevices',
-];
+const rejectedEverywhere: readonly string[] = ['Container.volumeDevices'];
 
 const rejectedWithoutContainerd: readonly string[] = [
   ...rejectedEverywhere,
@@ -19,8 +17,8 @@ const rejectedWithoutContainerd: readonly string[] = [
 export const findRejectedFields = {
   containerd: rejectedEverywhere,
   sandbox: rejectedWithoutContainerd,
-  // The process runtime runs containers as host processes, so they cannot have separate users or sysctls.
-  process: [...rejectedWithoutContainerd, 'PodSpec.hostUsers', 'PodSecurityContext.sysctls'],
+  // The process runtime runs containers as host processes, so they cannot have separate users, groups or sysctls.
+  process: [...rejectedWithoutContainerd, 'PodSpec.hostUsers', 'PodSecurityContext.sysctls', groupsPolicyField],
 } as const;
 
 /** The fields that every runtime ignores. Kubernetes also ignores them on Linux without SELinux. */

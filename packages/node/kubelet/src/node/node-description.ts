@@ -1,7 +1,7 @@
 /** Collects the facts about a node that do not change while its kubelet runs. */
 import { existsSync, readFileSync } from 'node:fs';
 import { availableParallelism, hostname, release, totalmem } from 'node:os';
-import { canonicalQuantity, gitVersion, quantityUnits, type NodeSystemInfo } from '@flotilla/api';
+import { canonicalQuantity, gitVersion, quantityUnits, type NodeStatus, type NodeSystemInfo } from '@flotilla/api';
 import type { RuntimeService } from '@flotilla/cri';
 import { isInUserNamespace, nodeArchitecture, nodeOperatingSystem, readBootId } from '@flotilla/linux';
 import type { Threshold } from '../eviction/thresholds.ts';
@@ -21,9 +21,11 @@ export interface NodeDescription {
   /** The name of the container runtime, which is the prefix of container IDs in pod statuses. */
   readonly runtimeName: string;
   readonly nodeInfo: NodeSystemInfo;
+  readonly features?: NodeStatus['features'];
 }
 
 export interface NodeSettings {
+  readonly features?: NodeStatus['features'];
   readonly nodeName: string;
   /** Default: the machine's host name. */
   readonly hostname?: string | undefined;
@@ -58,6 +60,7 @@ export async function describeNode(runtime: RuntimeService, settings: NodeSettin
     memoryBytes: quantityUnits(capacity.memory),
     runtimeName,
     nodeInfo: systemInfo(`${runtimeName}://${runtimeVersion}${advice}`),
+    features: settings.features,
   };
 }
 

@@ -243,7 +243,7 @@ async function create(options: NodeStatusOptions, signal: AbortSignal): Promise<
 }
 
 function fixedStatusOf({ node, devices, kubeletPort }: NodeStatusOptions): NodeStatus {
-  const { nodeName, hostAddresses, nodeInfo } = node;
+  const { nodeName, hostAddresses, nodeInfo, features } = node;
   const counts = devices.counts();
   const capacity = { ...counts.capacity, ...node.capacity };
   const allocatable = { ...counts.allocatable, ...node.allocatable };
@@ -252,7 +252,7 @@ function fixedStatusOf({ node, devices, kubeletPort }: NodeStatusOptions): NodeS
     { type: 'Hostname', address: nodeName },
   ];
   const daemonEndpoints = { kubeletEndpoint: { Port: kubeletPort } };
-  return { capacity, allocatable, addresses, daemonEndpoints, nodeInfo, declaredFeatures };
+  return { capacity, allocatable, addresses, daemonEndpoints, nodeInfo, features, declaredFeatures };
 }
 
 /**

@@ -4,7 +4,7 @@
  */
 import type { Container, Probes, ResourceRequirements } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
-import type { ContainerState, PodSandboxStatus, RuntimeService } from '@flotilla/cri';
+import type { ContainerState, ContainerStatus, PodSandboxStatus, RuntimeService } from '@flotilla/cri';
 import { containerNameLabel, podUidLabel } from './pod-identity.ts';
 
 export interface SandboxView {
@@ -32,6 +32,7 @@ export interface ContainerView {
   readonly message: string;
   readonly logPath: string;
   readonly createdFrom?: CreatedFrom | undefined;
+  readonly user?: ContainerStatus['user'];
 }
 
 /**
@@ -95,6 +96,7 @@ async function readContainer(runtime: RuntimeService, id: string): Promise<Conta
     message: status.message,
     logPath: status.log_path,
     createdFrom: createdFrom(status.annotations),
+    ...(status.user && { user: status.user }),
   };
 }
 

@@ -90,9 +90,16 @@ function containerStatus(container: Container, sources: StatusSources, kind: Con
         ? state.terminated?.exitCode === 0
         : kind !== 'ephemeral' && running && sources.isReady(latest.id),
     ...sizeOf(running ? withoutPodLimits(sources.resourcesOf(latest), container, pod) : (container.resources ?? {})),
+    ...userOf(latest),
     state,
     lastState: before ? stateOf(before, runtimeName) : (knownBefore ?? {}),
   };
+}
+
+function userOf({ user }: ContainerView): Pick<ContainerStatus, 'user'> {
+  if (!user) return {};
+  const { uid, gid, supplemental_groups: groups } = user.linux;
+  return { user: { linux: { uid, gid, ...(groups.length > 0 && { supplementalGroups: groups }) } } };
 }
 
 function sizeOf(resources: ResourceRequirements): Pick<ContainerStatus, 'resources' | 'allocatedResources'> {

@@ -222,6 +222,7 @@ t.test("a container's security context overrides that of its pod", (t) => {
     [{ options: { seccompDefault: false } }, { seccomp: profile('Unconfined') }],
     [own({}), { run_as_user: { value: 1 }, run_as_group: { value: 2 }, supplemental_groups: [4, 3] }],
     [own({}), { seccomp: profile('Unconfined'), apparmor: profile('RuntimeDefault') }],
+    [{ securityContext: { supplementalGroupsPolicy: 'Strict' } }, { supplemental_groups_policy: 'Strict' }],
     [own({ runAsUser: 0, runAsGroup: 0 }), { run_as_user: { value: 0 }, run_as_group: { value: 0 } }],
     [own({ readOnlyRootFilesystem: true }), { readonly_rootfs: true }],
     [own({ allowPrivilegeEscalation: false }), { no_new_privs: true }],

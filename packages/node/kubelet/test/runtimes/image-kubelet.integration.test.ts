@@ -141,3 +141,20 @@ await t.test(
     test.equal(pod.status?.containerStatuses?.[0]?.state?.terminated?.message, 'hello');
   },
 );
+
+await t.test(
+  'a sandbox node supports supplementalGroupsPolicy, and reports the user of a container',
+  withAll,
+  async (test) => {
+    const { image, secret } = await openPrivateRegistry(test);
+    const bench = await openSandboxKubelet(test);
+    await bench.client.resource(secrets).create(secret);
+    const securityContext = { supplementalGroups: [7], supplementalGroupsPolicy: 'Strict' };
+    const spec = { securityContext, containers: [container(image)], imagePullSecrets: [{ name: 'alice' }] };
+    await bench.createPod('strict', spec as PodSpec);
+    const { status } = await bench.podUntil('strict', isReady);
+    test.equal(status?.containerStatuses?.[0]?.user?.linux?.supplementalGroups?.at(-1), 7);
+    const node = await bench.client.resource(nodes).get({ name: 'node-1' });
+    test.same(node.status?.features, { supplementalGroupsPolicy: true });
+  },
+);

@@ -94,6 +94,7 @@ export function applyImage(config: ContainerConfig, image: ImageConfig, accounts
     run_as_username: username = image.user,
     run_as_group: asGroup,
     supplemental_groups: pods,
+    supplemental_groups_policy: policy,
   } = config.linux?.security_context ?? {};
   const user = resolveUser({ image: username, uid: asUser?.value, gid: asGroup?.value }, accounts);
   const variables = image.environment.map((variable) => {
@@ -120,7 +121,7 @@ export function applyImage(config: ContainerConfig, image: ImageConfig, accounts
         ...config.linux?.security_context,
         run_as_user: { value: user.uid },
         run_as_group: { value: user.gid },
-        supplemental_groups: [...new Set([...user.groups, ...(pods ?? [])])],
+        supplemental_groups: [...new Set([...(policy === 'Strict' ? [] : user.groups), ...(pods ?? [])])],
       },
     },
   };

@@ -285,6 +285,11 @@ t.test(
       apply({ linux: { security_context: { run_as_username: 'homeless' } } }, image).linux?.security_context,
       ids(103, 104, []),
     );
+    const strict = { supplemental_groups: [8], supplemental_groups_policy: 'Strict' } as const;
+    t.strictSame(
+      apply({ linux: { security_context: strict } }, image).linux?.security_context?.supplemental_groups,
+      [8],
+    );
   },
 );
 

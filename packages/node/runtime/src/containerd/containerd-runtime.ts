@@ -5,7 +5,7 @@
  */
 import { type Clock, type Logger, OperatingError, createTaskGroup, dialTcp, errorMessageOf } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
-import { defaultLogLimits, type NodeRuntime } from '@flotilla/cri';
+import { defaultLogLimits, type NodeRuntime, groupsPolicyField } from '@flotilla/cri';
 import { childCgroup, hasSystemd, processesInCgroup } from '@flotilla/linux';
 import { type RegistrySettings, readRegistrySettings } from '@flotilla/oci';
 import { fileOwners } from '../file-owners.ts';
@@ -84,7 +84,8 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     const network_config = { pod_cidr: podCidr };
     await client.runtime.UpdateRuntimeConfig({ runtime_config: { network_config } }).catch(unavailable);
   }
-  const { usesSystemdDriver, injectsCdiDevices, hasUserNamespaces } = await readSettings(client).catch(unavailable);
+  const { usesSystemdDriver, injectsCdiDevices, hasUserNamespaces, hasGroupsPolicy } =
+    await readSettings(client).catch(unavailable);
   const driver = usesSystemdDriver ? systemdDriver : cgroupfsDriver;
   if (driver === systemdDriver && !hasSystemd()) {
     client.close();
@@ -134,7 +135,11 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     userNamespaceProblem: () => (hasUserNamespaces ? undefined : noUserNamespaces),
     podsHaveOwnPorts: true,
     ignores: findIgnoredFields.containerd,
-    rejects: [...findRejectedFields.containerd, ...findSeLinuxFields()],
+    rejects: [
+      ...findRejectedFields.containerd,
+      ...findSeLinuxFields(),
+      ...(hasGroupsPolicy ? [] : [groupsPolicyField]),
+    ],
     dial: dialTcp,
     notices: ({ signal }) => notices.read(signal),
     async close() {

@@ -23,18 +23,21 @@ export interface ContainerdSettings {
   readonly injectsCdiDevices: boolean;
   /** True if containerd supports user namespaces. An older containerd would silently ignore a pod's user namespace. */
   readonly hasUserNamespaces: boolean;
+  /** True if containerd implements `supplementalGroupsPolicy`. An older containerd would silently ignore it. */
+  readonly hasGroupsPolicy: boolean;
   /** The directories in which containerd looks for CNI plugins. Empty if it does not say. */
   readonly cniDirectories: readonly string[];
 }
 
 export async function readSettings({ runtime }: CriClient): Promise<ContainerdSettings> {
-  const { info, runtime_handlers: handlers } = await runtime.Status({ verbose: true });
+  const { info, runtime_handlers: handlers, features: own } = await runtime.Status({ verbose: true });
   const { cni, containerd, enableCDI = false } = JSON.parse(info['config'] ?? '{}') as ContainerdConfig;
   const { defaultRuntimeName = '', runtimes = {} } = containerd ?? {};
   return {
     usesSystemdDriver: runtimes[defaultRuntimeName]?.options?.SystemdCgroup === true,
     injectsCdiDevices: enableCDI !== false,
     cniDirectories: [cni?.binDir ?? '', ...(cni?.binDirs ?? [])].filter((directory) => directory !== ''),
+    hasGroupsPolicy: own?.supplemental_groups_policy === true,
     hasUserNamespaces: handlers.some(({ name, features }) => !name && features?.user_namespaces === true),
   };
 }

@@ -77,6 +77,12 @@ export function containerStatusFromWire(
 ): ContainerStatus {
   const status = whole(cri.ContainerStatus, message);
   const { started_at, exit_code, reason, message: text, log_path } = status;
+  const { uid, gid, supplemental_groups: groups } = status.user?.linux ?? {};
+  const linux = {
+    uid: toSafeInteger(uid),
+    gid: toSafeInteger(gid),
+    supplemental_groups: (groups ?? []).map((id) => toSafeInteger(id)),
+  };
   return {
     ...commonOf(status),
     pod_sandbox_id: sandboxId,
@@ -86,6 +92,7 @@ export function containerStatusFromWire(
     reason,
     message: text,
     log_path,
+    ...(status.user?.linux && { user: { linux } }),
   };
 }
 

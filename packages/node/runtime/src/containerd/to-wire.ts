@@ -141,6 +141,7 @@ export function containerConfigToWire(config: ContainerConfig, place: ContainerC
       security_context: {
         namespace_options: namespaceOptions(options),
         supplemental_groups: [...(security.supplemental_groups ?? [])],
+        ...(security.supplemental_groups_policy && { supplemental_groups_policy: cri.SupplementalGroupsPolicy.Strict }),
         privileged,
         readonly_rootfs,
         no_new_privs,

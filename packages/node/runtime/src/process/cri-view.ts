@@ -1,6 +1,7 @@
 /** Converts the runtime's sandbox and container records to CRI messages. */
 import type { Container, ContainerState, ContainerStatus, PodSandbox, PodSandboxStatus } from '@flotilla/cri';
 import type { ContainerRecord, SandboxRecord } from './container-record.ts';
+import { containerUserOf } from './container-user.ts';
 
 const containerStates: Readonly<Record<ContainerRecord['phase']['state'], ContainerState>> = {
   created: 'CONTAINER_CREATED',
@@ -46,14 +47,19 @@ export function describeContainer({ id, sandboxId, config, createdAtMs, phase }:
 export function statusOfContainer(record: ContainerRecord, logPath: string): ContainerStatus {
   const { phase } = record;
   const exit = phase.state === 'exited' ? phase.exit : undefined;
+  const container = describeContainer(record);
+  // The user is known only if an image has been applied to the config.
+  const isUserResolved = container.image_ref !== '' && record.config.linux?.security_context?.run_as_user !== undefined;
+  const { uid, gid, groups } = containerUserOf(record.config);
   return {
-    ...describeContainer(record),
+    ...container,
     started_at: phase.state === 'created' ? 0n : nanoseconds(phase.startedAtMs),
     finished_at: phase.state === 'exited' ? nanoseconds(phase.finishedAtMs) : 0n,
     exit_code: exit?.exitCode ?? 0,
     reason: exit?.reason ?? '',
     message: exit?.message ?? '',
     log_path: logPath,
+    ...(isUserResolved && { user: { linux: { uid, gid, supplemental_groups: groups } } }),
   };
 }
 

@@ -17,6 +17,7 @@ import {
   signalGroup,
 } from '@flotilla/linux';
 import type { Images } from '@flotilla/oci';
+import { containerUserOf } from '../process/container-user.ts';
 import { type ClusterNamespaces, enterNamespaces, enterUser, podNetwork } from '../namespaces/cluster-namespaces.ts';
 import { type CgroupTimer, podLevelLimits, podLimits, writeLimits } from '../pod-cgroup.ts';
 import { containerCgroup } from '../process/container-cgroup.ts';
@@ -31,7 +32,7 @@ import { prepareImageVolumes } from './container/image-volumes.ts';
 import type { KeepId } from './container/keep-id.ts';
 import { pathsToCover } from './container/machine-files.ts';
 import { withFileRights } from './init/capabilities.ts';
-import { containerUserOf, toNodeId, userNamespaceOptionOf, withUserNamespace } from './init/process-steps.ts';
+import { toNodeId, userNamespaceOptionOf, withUserNamespace } from './init/process-steps.ts';
 import { containerNotices, oneUserNotice } from './notices.ts';
 import { closePodIpc, enterPodIpc, hasPodIpc, openPodIpc, sharesIpc } from './pod/pod-ipc.ts';
 import type { PodLinks } from './pod/pod-links.ts';

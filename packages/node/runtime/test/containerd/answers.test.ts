@@ -122,6 +122,10 @@ t.test(
       [container, { filter: { id: 'c1' } }],
     );
 
+    const user = { linux: { uid: 0, gid: 2, supplemental_groups: [2, 7] } };
+    answers.ContainerStatus = () => ({ status: { ...common, user } });
+    t.strictSame((await containers.containerStatus(container)).status.user, user);
+
     const beingRemoved = { code: 'CONTAINER_NOT_FOUND', message: 'the container c1 is being removed' };
     answers.ContainerStatus = () => ({});
     await t.rejects(containers.containerStatus(container), beingRemoved);

@@ -171,6 +171,7 @@ await t.test("every field of a container's security context is passed to contain
     [{ readonly_rootfs: true }],
     [{ no_new_privs: true }],
     [{ supplemental_groups: [5, 6] }],
+    [{ supplemental_groups_policy: 'Strict' }, { supplemental_groups_policy: 1 }],
     [{ capabilities }],
     [runAs(1000, 2000)],
     [{ run_as_user: { value: 1000 } }],
@@ -314,3 +315,11 @@ await t.test(
     t.equal((await other.open()).userNamespaceProblem?.(), undefined);
   },
 );
+
+await t.test('supplementalGroupsPolicy is rejected unless containerd implements it', async (t) => {
+  const field = 'PodSecurityContext.supplementalGroupsPolicy';
+  const [older, newer] = [await startCriServer(t), await startCriServer(t)];
+  newer.answers.Status = () => ({ features: { supplemental_groups_policy: true } });
+  t.ok((await older.open()).rejects.includes(field));
+  t.notOk((await newer.open()).rejects.includes(field));
+});

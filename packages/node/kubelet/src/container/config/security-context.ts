@@ -28,6 +28,7 @@ export function buildSecurityContext(
     ...(group !== undefined && { run_as_group: { value: group } }),
     // Add `fsGroup` to the supplementary groups, because that group owns the pod's volumes.
     supplemental_groups: [...new Set([...supplementalGroups, ...(fsGroup === undefined ? [] : [fsGroup])])],
+    ...(ofPod.supplementalGroupsPolicy === 'Strict' && { supplemental_groups_policy: 'Strict' }),
     privileged: own.privileged === true,
     capabilities: { add_capabilities: add, drop_capabilities: drop },
     readonly_rootfs: own.readOnlyRootFilesystem === true,

@@ -4,6 +4,7 @@
  */
 import type { ContainerConfig } from '@flotilla/cri';
 import { type ProcessIdentity, toolEnvironment } from '@flotilla/linux';
+import { containerUserOf } from '../../process/container-user.ts';
 import { readOnlyPerl, userNamespaceToEnter } from '../../namespaces/cluster-namespaces.ts';
 import { markerVariable } from '../../process/environment.ts';
 import type { Command, ContainerContext, Program } from '../../process/isolation.ts';
@@ -16,7 +17,6 @@ import {
   firstSteps,
   limitSteps,
   emulateOwners,
-  containerUserOf,
   userNamespaceOptionOf,
 } from '../init/process-steps.ts';
 import { hasHostIpc, sharesIpc } from '../pod/pod-ipc.ts';

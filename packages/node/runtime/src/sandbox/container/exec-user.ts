@@ -3,8 +3,9 @@ import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import { OperatingError, errorCodeOf } from '@flotilla/base';
 import type { ContainerConfig } from '@flotilla/cri';
 import { type Accounts, readImageFile, resolveUser } from '@flotilla/oci';
+import { containerUserOf } from '../../process/container-user.ts';
 import type { ContainerContext } from '../../process/isolation.ts';
-import { type Users, containerUserOf } from '../init/process-steps.ts';
+import type { Users } from '../init/process-steps.ts';
 import { readKeptImage } from './image-root.ts';
 
 /**
@@ -29,7 +30,8 @@ export function withExecUser(
   // user.
   const { groups: ofOwnUser } = resolveUser({ image: '', uid: own.uid, gid: own.gid }, accounts);
   const security = config.linux?.security_context;
-  const added = (security?.supplemental_groups ?? []).filter((id) => !ofOwnUser.includes(id));
+  const present = security?.supplemental_groups ?? [];
+  const merged = [...new Set([...groups, ...present.filter((id) => !ofOwnUser.includes(id))])];
   return {
     ...config,
     // Only a HOME in the first position is replaced, because that is the default for the container's user. A HOME set
@@ -41,7 +43,7 @@ export function withExecUser(
         ...security,
         run_as_user: { value: uid },
         run_as_group: { value: gid },
-        supplemental_groups: [...new Set([...groups, ...added])],
+        supplemental_groups: security?.supplemental_groups_policy === 'Strict' ? present : merged,
       },
     },
   };

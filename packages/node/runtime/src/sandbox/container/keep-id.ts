@@ -20,7 +20,8 @@ import {
   recordNewDirectory,
   toVisibleUid,
 } from '@flotilla/linux';
-import { containerUserOf, withUserNamespace } from '../init/process-steps.ts';
+import { containerUserOf } from '../../process/container-user.ts';
+import { withUserNamespace } from '../init/process-steps.ts';
 import { hasFormerFiles, readOrRecordFirstUse } from './former-files.ts';
 
 export interface KeepId {

@@ -4,10 +4,11 @@
  */
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import type { ContainerConfig } from '@flotilla/cri';
+import { containerUserOf } from '../../process/container-user.ts';
 import { maskedPaths, readOnlyPaths } from '../../masked-paths.ts';
 import type { ContainerContext } from '../../process/isolation.ts';
 import type { Step } from '../init/init.ts';
-import { type Users, containerUserOf, toNodeIds } from '../init/process-steps.ts';
+import { type Users, toNodeIds } from '../init/process-steps.ts';
 import { hasHostIpc, sharedMemoryPath, sharedMemoryOptions, sharesIpc } from '../pod/pod-ipc.ts';
 import { controlsMachine, listDevices, standardDevices } from './devices.ts';
 

@@ -17,9 +17,9 @@ import {
 import { dirname, join, normalize } from 'node:path';
 import { findNodeProgram } from '@flotilla/base/child-process';
 import type { ContainerConfig, Mount } from '@flotilla/cri';
+import { containerUserOf } from '../../process/container-user.ts';
 import type { ContainerContext } from '../../process/isolation.ts';
 import type { Step } from '../init/init.ts';
-import { containerUserOf } from '../init/process-steps.ts';
 import { maskPathStep } from './kernel-mounts.ts';
 
 /**

@@ -1,6 +1,7 @@
 /** Produces the setup steps that give a process a container's user, resource limits and privileges. */
 import type { ContainerConfig, IDMapping, UserNamespaceOption } from '@flotilla/cri';
 import { ownerAttribute, subordinateIdsRemedy } from '@flotilla/linux';
+import { type User, containerUserOf } from '../../process/container-user.ts';
 import { effectiveCapabilities, capabilityMask } from './capabilities.ts';
 import { type Step, defineSyscalls } from './init.ts';
 import { canLoadFilter, defaultFilter, ownerFilter, ownerSyscalls } from './seccomp.ts';
@@ -11,19 +12,6 @@ export interface Users {
    * has its final uid before it drops privileges.
    */
   readonly hasOtherUsers: boolean;
-}
-
-interface User {
-  readonly uid: number;
-  readonly gid: number;
-  readonly groups: readonly number[];
-}
-
-export function containerUserOf({ linux }: ContainerConfig): User {
-  const { run_as_user: user, run_as_group: group, supplemental_groups: groups = [] } = linux?.security_context ?? {};
-  const gid = group?.value ?? 0;
-  // As in containerd, the primary group is also a supplementary one (CVE-2023-25173).
-  return { uid: user?.value ?? 0, gid, groups: [...new Set([gid, ...groups])] };
 }
 
 /**
