@@ -30,8 +30,20 @@
 - reason: They look for CoreDNS's pods, and edit its Corefile.
   tests: [DNS configMap nameserver]
 
-- reason: It looks for a process that is named `kubelet`.
+- reason: They look for a process that is named `kubelet`.
   labels: [Feature:KubeletInUserNamespace]
+  tests: [Mount propagation should propagate mounts within defined scopes]
+
+- reason: They need the kubelet's setting enableSystemLogQuery, which is off by default, and fail on Kubernetes too.
+  patterns:
+    ['NodeLogQuery\] should return the (kubelet logs( for the current boot)?|error with an empty --query option)$']
+
+- reason: >-
+    With nftables they need the feature gate KubeProxyNFTablesLocalhostNodePorts, which is off by default. The first fails
+    on Kubernetes in that mode too, and the second needs two nodes. kube-proxy's iptables mode needs no gate.
+  tests:
+    - should honor sessionAffinity=ClientIP for localhost NodePort
+    - should proxy localhost NodePort traffic to backends across nodes
 
 - reason: They read a volume at its path in the Go kubelet's private directory.
   tests: [should support volume SELinux relabeling]
@@ -55,3 +67,13 @@
 - reason: It adds a dummy interface, and fails on Kubernetes too.
   without: dummy interfaces
   tests: [PrivilegedPod should enable privileged commands]
+
+- reason: Their servers can't listen, so they fail or skip themselves on Kubernetes too.
+  without: SCTP
+  labels: [Feature:SCTPConnectivity]
+
+- reason: It needs a runtime handler named `test-handler`, and fails on Kubernetes too.
+  tests: [should run a Pod requesting a RuntimeClass with scheduling with taints]
+
+- reason: It fails once another test has filled kubectl's discovery cache, on Kubernetes too.
+  tests: [kubectl explain works for CR with the same resource name as built-in object]
