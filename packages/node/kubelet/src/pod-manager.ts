@@ -143,7 +143,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
 
   const forConfigs = { ...options, runtime, services, plainProcesses, listPods, isTenantPod };
   const configs = createRuntimeConfigs({ ...forConfigs, replicas });
-  const shared = { directories, replicas, services, configWatches, configs, targets, runHook, createStops };
+  const shared = { listPods, directories, replicas, services, configWatches, configs, targets, runHook, createStops };
   const createParts = podPartsFactory(options, shared);
   const pullsImages = images !== undefined;
   const createWorker = (pod: Pod): PodWorker =>
@@ -216,6 +216,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
 
 /** The parts that all pods of the node share. */
 interface SharedParts {
+  readonly listPods: () => readonly Pod[];
   readonly replicas: Replicas;
   readonly directories: ReturnType<typeof openPodDirectories>;
   readonly services: ReturnType<typeof createServiceCache>;
@@ -236,7 +237,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
   const pullRecords = images && openPullRecords(options.pullRecordsDirectory, images);
   const openTrustBundles = createTrustBundles({ client, clock, logger });
   const awaitPolicies = createPolicyGate(options.policiesLoadedFile, clock);
-  const startSandbox = sandboxStarter({ ...options, runtime, configs, awaitPolicies });
+  const startSandbox = sandboxStarter({ ...options, runtime, configs, awaitPolicies, listPods: shared.listPods });
   const hostPrograms = { runtime: nodeRuntime, imageFallback: options.imageFallback, client, recordEvent };
   // `services.list()` is complete here, because building the container's environment has already waited for the cache
   // to sync.

@@ -11,7 +11,7 @@ import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import type { PodLogs } from '../pod/pod-logs.ts';
 import { graceSecondsOf } from '../pod/pod-spec.ts';
-import { sandboxView, type SandboxView } from '../pod/pod-view.ts';
+import type { SandboxView } from '../pod/pod-view.ts';
 import { findForbiddenSysctl } from './config/sysctls.ts';
 import type { RunHook } from '../probe/check.ts';
 import type { Waiting } from '../status/container-statuses.ts';
@@ -20,6 +20,7 @@ import type { ContainerStart, RuntimeConfigs } from './config/runtime-configs.ts
 import { withoutSecrets } from '../pod/secret-references.ts';
 import type { ContainerStops } from './container-stops.ts';
 import { type ImagePuller, ensureVolumeImages } from './image-pull.ts';
+import { runWithUnclaimedAddress } from './unclaimed-address.ts';
 import { imageHooks } from '../docker/hooks.ts';
 
 /** Starts a pod's sandbox. On failure, it records an Event and resolves to undefined. */
@@ -38,6 +39,7 @@ export interface SandboxStarterOptions {
   /** Resolves once the NetworkPolicies that may apply to the pod are being enforced. */
   readonly awaitPolicies: (pod: Pod, signal: AbortSignal) => Promise<void>;
   readonly guardedCniDirectory?: string | undefined;
+  readonly listPods: () => readonly Pod[];
 }
 
 /** The waiting reasons of a pod whose sandbox does not start because a restriction would not hold, by error code. */
@@ -57,7 +59,7 @@ function refuseForeignCni({ spec }: Pod, directory: string | undefined): void {
 }
 
 export function sandboxStarter(options: SandboxStarterOptions): StartSandbox {
-  const { runtime, client, configs, recordEvent, awaitPolicies } = options;
+  const { client, configs, recordEvent, awaitPolicies } = options;
   const handlerOf = async ({ spec: { runtimeClassName: name } }: Pod, signal: AbortSignal): Promise<string> =>
     name === undefined ? '' : (await client.resource(runtimeClasses).get({ name }, { signal })).handler;
 
@@ -71,9 +73,7 @@ export function sandboxStarter(options: SandboxStarterOptions): StartSandbox {
       refuseForeignCni(pod, options.guardedCniDirectory);
       const config = configs.forSandbox(pod, attempt);
       const handler = await handlerOf(pod, signal);
-      const { pod_sandbox_id: id } = await runtime.runPodSandbox({ config, runtime_handler: handler });
-      const { status } = await runtime.podSandboxStatus({ pod_sandbox_id: id });
-      return sandboxView(status);
+      return await runWithUnclaimedAddress(pod, { config, runtime_handler: handler }, options);
     } catch (error) {
       const message = `Failed to create pod sandbox: ${errorMessageOf(error)}`;
       recordEvent(pod, { type: 'Warning', reason: 'FailedCreatePodSandBox', message });

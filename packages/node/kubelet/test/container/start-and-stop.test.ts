@@ -249,6 +249,7 @@ t.test("no sandbox gets its network from a CNI configuration that has displaced 
       ...f.context,
       ...f.spies('awaitPolicies'),
       allowedUnsafeSysctls: [],
+      listPods: () => [],
       guardedCniDirectory: f.path('cni'),
       configs: { forSandbox: () => 'config' },
       runtime,
@@ -263,6 +264,30 @@ t.test("no sandbox gets its network from a CNI configuration that has displaced 
   });
 });
 
+t.test("a sandbox is replaced while its address is one that another pod's status still shows", async (t) => {
+  const f = new Fixture(t);
+  const showing = (name: string, ip: string, phase = 'Running') =>
+    podWith({ name, status: { phase, podIPs: [{ ip }] } });
+  const pods = [showing('a', '::1'), showing('b', '::2'), showing('done', '::3', 'Failed'), showing('web', '::4')];
+  const removed: string[] = [];
+  const startAmong = (...addresses: string[]) => {
+    const runtime = {
+      runPodSandbox: () => ({ pod_sandbox_id: addresses.shift() }),
+      podSandboxStatus: ({ pod_sandbox_id: ip }: { pod_sandbox_id: string }) => ({
+        status: { id: ip, metadata: {}, network: { ip, additional_ips: [] } },
+      }),
+      stopPodSandbox: () => undefined,
+      removePodSandbox: ({ pod_sandbox_id: id }: { pod_sandbox_id: string }) => removed.push(id),
+    };
+    const parts = { runtime, allowedUnsafeSysctls: [], listPods: () => pods, configs: { forSandbox: () => 'config' } };
+    return sandboxStarter(fake({ ...f.context, ...f.spies('awaitPolicies'), ...parts }))(podWith(), 0, f.signal);
+  };
+  t.match(await startAmong('::1', '::2', '::3'), { address: '::3' }, 'a finished pod has released its address');
+  t.same(removed, ['::1', '::2']);
+  t.match(await startAmong('::4'), { address: '::4' }, 'a pod may have its own address again');
+  t.match(await startAmong('::1', '::2', '::1'), { address: '::1' }, 'a node without other addresses starts the pod');
+});
+
 t.test("a sandbox starts after its NetworkPolicies, with its RuntimeClass's handler and only allowed sysctls", (t) => {
   const f = new Fixture(t);
   const start = sandboxStarter(
@@ -270,6 +295,7 @@ t.test("a sandbox starts after its NetworkPolicies, with its RuntimeClass's hand
       ...f.context,
       ...f.spies('awaitPolicies'),
       allowedUnsafeSysctls: [],
+      listPods: () => [],
       configs: { forSandbox: () => 'config' },
       client: fakeClient(f, { 'RuntimeClass/safe': { handler: 'runsc' } }),
       runtime: {
