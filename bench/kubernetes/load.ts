@@ -238,6 +238,7 @@ async function measureKills(test: Test): Promise<void> {
   const count = (): number => ready.byWorkload.get('churn/big')?.ready ?? 0;
   await reach(test, { what: 'pods of the big Deployment are Ready', count, total: 250, seconds: 60 });
   Object.assign(sample.figures, { callAfter: call, startAfter: start, failedAfter: failures.length });
+  for (const failure of new Set(failures)) sample.problems.push(`a call failed after the kills: ${failure}`);
   sample.figures.notReady = simulator.notReady.size;
   if (history.gap === undefined) Object.assign(sample.figures, { evicted: history.evicted.size, twice: history.twice });
   else sample.problems.push(`the watch of pods has a gap: ${history.gap}`);
