@@ -30,20 +30,12 @@
 - reason: They look for CoreDNS's pods, and edit its Corefile.
   tests: [DNS configMap nameserver]
 
-- reason: They look for a process that is named `kubelet`.
+- reason: It looks for a process that is named `kubelet`.
   labels: [Feature:KubeletInUserNamespace]
-  tests: [Mount propagation should propagate mounts within defined scopes]
 
 - reason: They need the kubelet's setting enableSystemLogQuery, which is off by default, and fail on Kubernetes too.
   patterns:
     ['NodeLogQuery\] should return the (kubelet logs( for the current boot)?|error with an empty --query option)$']
-
-- reason: >-
-    With nftables they need the feature gate KubeProxyNFTablesLocalhostNodePorts, which is off by default. The first fails
-    on Kubernetes in that mode too, and the second needs two nodes. kube-proxy's iptables mode needs no gate.
-  tests:
-    - should honor sessionAffinity=ClientIP for localhost NodePort
-    - should proxy localhost NodePort traffic to backends across nodes
 
 - reason: They read a volume at its path in the Go kubelet's private directory.
   tests: [should support volume SELinux relabeling]
