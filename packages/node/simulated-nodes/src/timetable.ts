@@ -16,7 +16,7 @@ export interface Timetable {
 }
 
 export function createTimetable(clock: Clock, randomness: Randomness): Timetable {
-  const byUid = new Map<string | undefined, { readonly stage: Stage; readonly atMs: number }>();
+  const byUid = new Map<string | undefined, { readonly timed: Stage; readonly atMs: number }>();
   const forget = ({ metadata }: Pod): void => void byUid.delete(metadata.uid);
   return {
     nextOf(pod) {
@@ -27,8 +27,10 @@ export function createTimetable(clock: Clock, randomness: Randomness): Timetable
       }
       const nowMs = clock.monotonicMs();
       const known = byUid.get(pod.metadata.uid);
-      const atMs = known?.stage === stage ? known.atMs : nowMs + stageDelayMs(pod, stage, () => randomness.next());
-      byUid.set(pod.metadata.uid, { stage, atMs });
+      // A deleted pod with finalizers fails before it is removed, and the delete delay passes once, before both.
+      const timed = pod.metadata.deletionGracePeriodSeconds ? 'delete' : stage;
+      const atMs = known?.timed === timed ? known.atMs : nowMs + stageDelayMs(pod, timed, () => randomness.next());
+      byUid.set(pod.metadata.uid, { timed, atMs });
       return { stage, inMs: atMs - nowMs };
     },
     forget,

@@ -200,3 +200,24 @@ t.test('slices that the API server rejects are reported as a mistake in their fi
   });
   await t.rejects(validate(new Error('unreachable')), { message: /^unreachable$/ });
 });
+
+t.test('a deleted pod with a finalizer, as a Job has, runs for its delete delay and then goes at once', async (t) => {
+  const clock = createManualClock();
+  const client = createMemoryServer({ clock }).client();
+  const simulated = startSimulatedNodes({ client, count: 1, clock });
+  t.teardown(() => simulated.close());
+  const annotations = { 'pod-delete.stage.kwok.x-k8s.io/delay': '20s' };
+  const resource = client.resource(pods);
+  const { metadata } = await resource.create({
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name: 'slow', namespace: 'default', annotations, finalizers: ['batch.kubernetes.io/job-tracking'] },
+    spec: { nodeName: 'node-0', containers: [{ name: 'a', image: 'a' }] },
+  });
+  await clock.advance(1000);
+  await resource.delete(metadata);
+  await clock.advance(19_000);
+  t.equal((await resource.get(metadata)).status?.phase, 'Running');
+  await clock.advance(2000);
+  t.match(await resource.get(metadata), { metadata: { deletionGracePeriodSeconds: 0 }, status: { phase: 'Failed' } });
+});
