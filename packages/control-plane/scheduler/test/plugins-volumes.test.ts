@@ -221,3 +221,18 @@ testRows([
     answers: { a: true, b: !preventPodSchedulingIfMissing, 'without-csinode': !preventPodSchedulingIfMissing },
   })),
 ]);
+
+t.test('VolumeBinding scans the PersistentVolumes once for a pod, and checks each node once', async (t) => {
+  let checks = 0;
+  const counting = (name: string) => {
+    const { metadata, ...rest } = node(name);
+    const labels = Object.defineProperty({ ...metadata.labels }, zone, { get: () => (checks++, 'south') });
+    return { ...rest, metadata: { name, labels } };
+  };
+  const snapshot = buildSnapshot([counting('a'), counting('b'), ...sized, availableInSouth]);
+  const scans = t.capture(snapshot.caches.get('persistentvolumes'), 'list', () => [availableInSouth]);
+  const profile = composeProfile(await planProfile(defaultProfileConfiguration, '.'), createReadOnlyContext(snapshot));
+  const cycles = cyclesOver(buildNodeTable(snapshot), { profile, randomness: seededRandomness(1) });
+  checks = 0;
+  t.same([cycles.run(user).outcome, scans().length, checks], ['fits', 1, 2]);
+});

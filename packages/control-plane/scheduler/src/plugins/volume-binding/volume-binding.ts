@@ -6,6 +6,7 @@
 import {
   type Node,
   type PersistentVolumeClaim,
+  type Pod,
   boundByControllerAnnotation,
   isBound,
   nodes as nodeKind,
@@ -15,7 +16,7 @@ import {
   selectedNodeAnnotation,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import { OperatingError, sleep } from '@flotilla/base';
+import { OperatingError, memoizedWeakly, sleep } from '@flotilla/base';
 import type { Placement, Plugin, PluginContext } from '../../framework/plugin.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
 import { listPodClaims } from '../../volumes/pod-claims.ts';
@@ -46,6 +47,8 @@ export function volumeBinding(
    */
   const reserved = new Map<string | undefined, readonly VolumeChoice[]>();
   let table: NodeTable | undefined;
+  /** The chooser of the latest preFilter, which the same cycle's preScore takes over with its answers. */
+  let filtered: { readonly pod: Pod; readonly choose: VolumeChooser } | undefined;
 
   const chooserFor = (state: Ready): VolumeChooser =>
     volumeChooser({ state, pending: [...reserved.values()].flat() }, context);
@@ -66,13 +69,15 @@ export function volumeBinding(
     name: 'VolumeBinding',
     events: { nodeAdded: () => true, nodeLabelsChanged: () => true, storageChanged: () => true },
     preFilter(pod, nodes) {
-      table = nodes;
+      [table, filtered] = [nodes, undefined];
       if (listPodClaims(pod).length === 0) return { outcome: 'skip' };
       const state = computeClaimState(pod, context);
       if (state.outcome === 'blocked') {
         return { outcome: 'reject', rejection: { reasons: [state.reason], resolvable: false } };
       }
-      return isAtHomeAnywhere(state) ? { outcome: 'skip' } : { outcome: 'filter', state: chooserFor(state) };
+      if (isAtHomeAnywhere(state)) return { outcome: 'skip' };
+      filtered = { pod, choose: state.waiting.length === 0 ? chooserFor(state) : memoizedWeakly(chooserFor(state)) };
+      return { outcome: 'filter', state: filtered.choose };
     },
     filter(_pod, nodes, row, choose) {
       const found = choose(nodes.node(row));
@@ -81,7 +86,7 @@ export function volumeBinding(
     preScore(pod) {
       const state = listPodClaims(pod).length === 0 ? undefined : computeClaimState(pod, context);
       if (state?.outcome !== 'ready' || state.waiting.length === 0) return { outcome: 'skip' };
-      return { outcome: 'score', state: chooserFor(state) };
+      return { outcome: 'score', state: filtered?.pod === pod ? filtered.choose : chooserFor(state) };
     },
     score(_pod, nodes, row, choose) {
       const found = choose(nodes.node(row));
