@@ -65,10 +65,9 @@ function troubleOnNode(pod: Pod): readonly string[] {
 
 /**
  * Returns output lines with the pod's latest Warning event for each reason. Some causes appear only in events. For
- * example, `OnlyOneUser` explains many crash loops.
+ * example, `OnlyOneUser` explains many crash loops, and `FailedResourceClaimCreation` names a missing template.
  */
-async function warningsOf({ metadata, spec }: Pod, client: ApiClient, signal: AbortSignal): Promise<readonly string[]> {
-  if ((spec.nodeName ?? '') === '') return [];
+async function warningsOf({ metadata }: Pod, client: ApiClient, signal: AbortSignal): Promise<readonly string[]> {
   const fieldSelector = `involvedObject.uid=${metadata.uid},type=Warning,reason!=FailedScheduling`;
   const { items } = await client.resource(events).list({ namespace: metadata.namespace, fieldSelector, signal });
   const inOrder = items.toSorted((a, b) => (a.lastTimestamp ?? '').localeCompare(b.lastTimestamp ?? ''));

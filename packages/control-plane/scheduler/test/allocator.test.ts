@@ -175,6 +175,28 @@ for (const [title, devices, objects, expected] of [
     ],
     'new',
   ],
+  [
+    'a misspelled capacity is named',
+    one({ capacity: { requests: { memroy: '1Gi' } } }),
+    [shareable()],
+    /1 without a capacity named memroy/,
+  ],
+  [
+    'each alternative of a prioritized list is explained',
+    {
+      requests: [
+        {
+          name: 'gpu',
+          firstAvailable: [
+            { name: 'three', deviceClassName: 'gpu', count: 3 },
+            { name: 'rare', deviceClassName: 'gpu', ...select('false') },
+          ],
+        },
+      ],
+    },
+    [slice('a', gpus(2))],
+    /gpu\/three .* it has 2 free; request gpu\/rare .* 2 not matching the selectors/,
+  ],
   ['a device is shared while it has capacity', one(memory('3Gi')), [shareable(), share('5Gi')], 'gpu-0'],
   [
     'a share does not exceed the capacity',

@@ -121,9 +121,11 @@ const subjectOf = ({ name, demand }: Option): string => `request ${name} of clai
 class Search {
   readonly choices: Choice[] = [];
   error: string | undefined;
-  /** Why the search got no further than its deepest point. */
-  why = '';
   deepest = -1;
+  /** The request at which the search failed at its deepest point. */
+  #deepestSlot = -1;
+  /** The deepest failure of each option. */
+  readonly #failures = new Map<Option, { readonly depth: number; readonly why: string }>();
   readonly #input: AllocatorInput;
   /** The options for each request of all demands. */
   readonly #slots: readonly (readonly Option[])[];
@@ -137,6 +139,12 @@ class Search {
     this.#slots = input.demands.flatMap((demand) => optionsOf(demand, input.classes));
   }
 
+  /** Why the search got no further than its deepest point, for each alternative of the request there. */
+  get why(): string {
+    const whys = (this.#slots[this.#deepestSlot] ?? []).flatMap((option) => this.#failures.get(option)?.why ?? []);
+    return [...new Set(whys)].join('; ');
+  }
+
   /** Satisfies the requests from index `slot` on. On failure, the choices are as before the call. */
   fill(slot: number): boolean {
     const options = this.#slots[slot];
@@ -146,9 +154,13 @@ class Search {
       if (this.#isOver()) return false;
       const { list, count, lack, error, classSize } = this.#candidatesOf(option);
       if (lack !== undefined)
-        this.#fail(slot, () => `${subjectOf(option)} ${lack}`, list.length + classSize / (1 + classSize));
+        this.#fail(slot, option, () => `${subjectOf(option)} ${lack}`, list.length + classSize / (1 + classSize));
       else if (count > this.#roomIn(option.demand)) {
-        this.#fail(slot, () => `claim ${option.demand.name} would have more than ${devicesPerClaimMax} devices`);
+        this.#fail(
+          slot,
+          option,
+          () => `claim ${option.demand.name} would have more than ${devicesPerClaimMax} devices`,
+        );
       } else if (this.#choose(slot, option, count, 0)) return true;
       if (error !== undefined) this.error ??= `${subjectOf(option)}: ${error}`;
     }
@@ -177,7 +189,7 @@ class Search {
       if (tried?.has(this.#kindOf(candidate.device))) continue;
       const obstacle = this.#obstacleTo(candidate, option);
       if (obstacle !== undefined) {
-        this.#fail(slot, () => `${subjectOf(option)} can't have ${candidate.device.spec.name}: ${obstacle}`);
+        this.#fail(slot, option, () => `${subjectOf(option)} can't have ${candidate.device.spec.name}: ${obstacle}`);
         continue;
       }
       this.#count(candidate, option, 1);
@@ -273,9 +285,10 @@ class Search {
   }
 
   /** @param found credit for the devices that a request has, although they are too few */
-  #fail(slot: number, describe: () => string, found = 0): void {
+  #fail(slot: number, option: Option, describe: () => string, found = 0): void {
     const depth = slot + this.choices.length + found;
-    if (depth > this.deepest) [this.deepest, this.why] = [depth, describe()];
+    if (depth > (this.#failures.get(option)?.depth ?? -1)) this.#failures.set(option, { depth, why: describe() });
+    if (depth > this.deepest) [this.deepest, this.#deepestSlot] = [depth, slot];
   }
 }
 

@@ -1,7 +1,7 @@
 /** Finds the devices on one node that could serve one request, before the other requests are considered. */
 import { type SelectorResult, compileDeviceSelector, type resourceV1 as v1, tolerates } from '@flotilla/api';
 import { memoizeRecent, memoizedWeakly } from '@flotilla/base';
-import { type Consumption, consumptionOf, exhaustedCapacity } from './capacity.ts';
+import { type Consumption, consumptionOf, exhaustedCapacity, unknownCapacity } from './capacity.ts';
 import type { Offer } from './inventory.ts';
 import type { Device, Pool } from './pool.ts';
 import type { Usage } from './usage.ts';
@@ -84,6 +84,11 @@ function obstacleTo({ device, consumption }: Candidate, request: Request, usage:
   return taint && `with the untolerated taint ${taint.key}`;
 }
 
+function lackOfCapacity({ spec }: Device, { capacity }: Request): string {
+  const name = unknownCapacity(capacity, spec);
+  return name === undefined ? 'without the requested capacity' : `without a capacity named ${name}`;
+}
+
 /** The matches of a request among some devices of one pool. */
 interface Scan {
   readonly list: readonly Candidate[];
@@ -117,8 +122,11 @@ function scan(
     }
     const consumption = matches === true ? consumptionOf(request.capacity, device.spec) : undefined;
     const candidate = consumption && { device, consumption };
-    const unsuitable = matches === true ? 'without the requested capacity' : 'not matching the selectors';
-    const obstacle = candidate ? obstacleTo(candidate, request, usage) : unsuitable;
+    const obstacle = candidate
+      ? obstacleTo(candidate, request, usage)
+      : matches === true
+        ? lackOfCapacity(device, request)
+        : 'not matching the selectors';
     if (candidate) suitable++;
     if (obstacle !== undefined) obstacles.set(obstacle, (obstacles.get(obstacle) ?? 0) + 1);
     else if (candidate) list.push(candidate);

@@ -20,6 +20,12 @@ function roundedUp(wanted: Quantity, { validRange, validValues = [] }: v1.Capaci
   return validRange.max !== undefined && rounded.nanos > nanosOf(validRange.max) ? undefined : rounded;
 }
 
+/** Returns the name of a requested capacity that the device does not have, if there is one. */
+export const unknownCapacity = (
+  requirements: v1.CapacityRequirements | undefined,
+  { capacity = {} }: v1.Device,
+): string | undefined => Object.keys(requirements?.requests ?? {}).find((name) => !Object.hasOwn(capacity, name));
+
 /**
  * Returns the amount of each capacity that the request takes from the device. A capacity that the request does not name
  * is taken with its default amount, or else entirely. Returns undefined if even the unused device is too small.
@@ -31,7 +37,7 @@ export function consumptionOf(
   const { capacity = {}, allowMultipleAllocations } = device;
   const requests = requirements?.requests;
   if (!requests && allowMultipleAllocations !== true) return nothing;
-  if (Object.keys(requests ?? {}).some((name) => !Object.hasOwn(capacity, name))) return undefined;
+  if (unknownCapacity(requirements, device) !== undefined) return undefined;
   const consumption = new Map<string, Quantity>();
   for (const [name, { value, requestPolicy = {} }] of Object.entries(capacity)) {
     const wanted = requests && Object.hasOwn(requests, name) ? requests[name] : undefined;

@@ -28,7 +28,7 @@ export function resolveClaims(
   const generated = new Map(pod.status?.resourceClaimStatuses?.map((one) => [one.name, one]));
   for (const { name, resourceClaimName, resourceClaimTemplateName } of pod.spec.resourceClaims ?? []) {
     if (resourceClaimName === undefined && !generated.has(name)) {
-      return `the ResourceClaim ${name} was not created yet from ResourceClaimTemplate "${resourceClaimTemplateName}"`;
+      return `the pod's claim ${name} has not been generated: check that ResourceClaimTemplate "${pod.metadata.namespace}/${resourceClaimTemplateName}" exists`;
     }
     const claimName = resourceClaimName ?? generated.get(name)?.resourceClaimName;
     // A status without a claim's name means that the pod needs no claim.
