@@ -98,6 +98,7 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
     queue.put(pod);
   };
   const putPod = (old: Pod | undefined, pod: Pod): void => {
+    nodes.groups.noteOutcome(pod);
     // A finished pod is removed, because it no longer uses any resources on its node.
     if (isFinished(pod)) removePod(old ?? pod);
     else if (nodeOf(pod) !== '') putPlaced(old, pod);
@@ -125,7 +126,10 @@ export function createClusterView(options: ClusterViewOptions): ClusterView {
     informers.informer(podKind).onChange({
       added: (pod) => putPod(undefined, pod),
       updated: putPod,
-      deleted: removePod,
+      deleted(pod) {
+        nodes.groups.noteOutcome(pod, { isDeleted: true });
+        removePod(pod);
+      },
     }),
     ...notifyOfOtherKinds(options),
   ];

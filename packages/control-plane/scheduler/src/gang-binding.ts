@@ -13,7 +13,7 @@ import { type Pod, type PodGroup, isFinished, isTerminating, pods } from '@floti
 import { isConflict, keyOf, unlessNotFound } from '@flotilla/api-client';
 import { errorMessageOf, sleep } from '@flotilla/base';
 import { isFatal, untilAnswered } from './framework/api-writes.ts';
-import type { Wish } from './framework/group-cycle.ts';
+import { type Wish, quorum } from './framework/group-cycle.ts';
 import type { Placement, QueuedPod } from './framework/plugin.ts';
 import type { Place } from './nodes/node-table.ts';
 import type { GroupSchedulerInput, ProfileParts } from './group-scheduler.ts';
@@ -78,20 +78,23 @@ export class GangBinding {
 
   /** Places and binds the pods that the gang still lacks. Returns true if it is then complete. */
   async #placeAgain({ isStrict }: { readonly isStrict: boolean }): Promise<boolean> {
-    const { queue, informers } = this.#input;
+    const { queue, informers, nodes } = this.#input;
     const { groupCycle } = this.#parts;
     // A pod that has run and ended since it was bound has left the node table, but it was part of the gang. So was one
     // that is terminating, unless other pods would then start without it.
-    const isAllBound = queue.groupSize(keyOf(this.#group)) === 0;
+    const ready = queue.groupSize(keyOf(this.#group));
     const ended = this.#bound.filter(({ pod }) => {
       const current = informers.informer(pods).get(keyOf(pod));
       return (
         current &&
         current.metadata.uid === pod.metadata.uid &&
-        (isFinished(current) || (isTerminating(current) && isAllBound))
+        (isFinished(current) || (isTerminating(current) && ready === 0))
       );
     });
-    const needed = groupCycle.lacking(this.#group) - ended.length;
+    const member = this.#bound[0]?.pod ?? informers.informer(pods).get([...this.#wishes.keys()][0] ?? '');
+    const earlier = new Set(member && nodes.groups.succeededPeers(member));
+    for (const { pod } of ended) earlier.delete(keyOf(pod));
+    const needed = quorum({ lacking: groupCycle.lacking(this.#group) - ended.length, ready, succeeded: earlier.size });
     if (needed <= 0) return true;
     const members = queue.popGroup(keyOf(this.#group));
     const demand = { group: this.#group, pods: members.map(({ pod }) => pod), needed, wishes: this.#wishes, isStrict };

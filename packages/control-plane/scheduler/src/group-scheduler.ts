@@ -64,6 +64,8 @@ const forItsGroup: ReadonlySet<string> = new Set(['GangScheduling']);
 /** After a failed attempt, a group rests this many times as long as the attempt took, and at least `restMinMs`. */
 const restFactor = 10;
 const restMinMs = 100;
+/** A group that is short of its `minCount` only by succeeded pods waits this long for their successors. */
+const successorsWaitMs = 2000;
 
 export class GroupScheduler {
   readonly #input: GroupSchedulerInput;
@@ -103,13 +105,14 @@ export class GroupScheduler {
     const key = groupKeyOf(queued.pod);
     if (key === undefined || !parts.groupCycle.isEnabled) return false;
     const group = nodes.groups.byKey.get(key);
-    const needed = group ? parts.groupCycle.lacking(group) : Infinity;
-    const restUntilMs = this.#restUntilMs.get(key) ?? 0;
-    if (!group || this.#binding.has(key) || queue.groupSize(key) + 1 < needed) this.#wait(queued);
+    const ready = queue.groupSize(key) + 1;
+    const needed = group ? parts.groupCycle.needed(group, queued.pod, ready) : Infinity;
+    const mayGrow = group && ready < parts.groupCycle.lacking(group);
+    const dueMs = Math.max(this.#restUntilMs.get(key) ?? 0, mayGrow ? queued.queuedMs + successorsWaitMs : 0);
+    if (!group || this.#binding.has(key) || ready < needed) this.#wait(queued);
     else if (needed <= 0) return false;
-    else if (restUntilMs > clock.monotonicMs())
-      queue.postpone({ ...queued, attempts: queued.attempts - 1 }, restUntilMs);
-    else this.#attempt(group, [queued, ...queue.popGroup(key)], parts);
+    else if (dueMs > clock.monotonicMs()) queue.postpone({ ...queued, attempts: queued.attempts - 1 }, dueMs);
+    else this.#attempt({ group, needed }, [queued, ...queue.popGroup(key)], parts);
     return true;
   }
 
@@ -125,10 +128,10 @@ export class GroupScheduler {
     queue.rejected({ ...queued, attempts: queued.attempts - 1 }, forItsGroup);
   }
 
-  #attempt(group: PodGroup, members: readonly QueuedPod[], parts: ProfileParts): void {
+  #attempt({ group, needed }: Omit<GroupDemand, 'pods'>, members: readonly QueuedPod[], parts: ProfileParts): void {
     const { clock, metrics } = this.#input;
     const startedMs = clock.monotonicMs();
-    const demand = { group, pods: members.map(({ pod }) => pod), needed: parts.groupCycle.lacking(group) };
+    const demand = { group, pods: members.map(({ pod }) => pod), needed };
     const result = parts.groupCycle.place(demand);
     if (result.fits) {
       metrics?.decided((clock.monotonicMs() - startedMs) / 1000);

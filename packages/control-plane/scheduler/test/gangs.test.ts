@@ -1,9 +1,11 @@
 /** Tests that the pods of a gang are bound together or not at all, also when bindings fail or the leader changes. */
-import { ApiError, events, podGroups, pods } from '@flotilla/api';
+import { ApiError, type Pod, events, podGroups, pods } from '@flotilla/api';
 import {
   buildNodeTable,
   collectNominations,
   defaultConfiguration,
+  buildSnapshot,
+  explainGroup,
   explainPod,
   readSnapshot,
 } from '@flotilla/scheduler';
@@ -344,3 +346,97 @@ t.test(
     t.strictSame([spec.nodeName, status?.nominatedNodeName], ['a', undefined]);
   },
 );
+
+/** Runs a Job's gang of four on four nodes, until `succeeded` of its pods have succeeded and the others have failed. */
+async function endedJob(t: Test, succeeded: number) {
+  const fixture = await gangCluster(t);
+  const { client, run } = fixture;
+  const ofJob = (job: string, name: string) => {
+    const { metadata, ...member } = pod(name, { cpu: '4', ...inGroup('g') });
+    const ownerReferences = [{ apiVersion: 'batch/v1', kind: 'Job', name: job, uid: job, controller: true }];
+    return { ...member, metadata: { ...metadata, ownerReferences } };
+  };
+  await create(
+    client,
+    gang('g', 4),
+    range(4).map((i) => [node(`n${i}`), ofJob('job', `old-${i}`)]),
+  );
+  await run(500);
+  for (const i of range(4)) {
+    const ended = await fixture.pod(`old-${i}`);
+    await client.resource(pods).updateStatus({ ...ended, status: { phase: i < succeeded ? 'Succeeded' : 'Failed' } });
+  }
+  return { ...fixture, ofJob };
+}
+
+t.test("a Job's replacement pods are bound together once its other pods have succeeded", async (t) => {
+  const { client, run, stop, start, nodesOf, ofJob } = await endedJob(t, 2);
+  await create(client, ofJob('job', 'new-0'));
+  await run(5000);
+  t.same(await nodesOf('new'), []);
+  await stop();
+  await create(client, ofJob('job', 'new-1'));
+  const snapshot = await readSnapshot(client);
+  t.match(explainGroup(ofJob('job', 'new-1'), snapshot, standardProfile([])), 'needs 2 more pods, and 2 fit now.');
+  await start(defaultConfiguration);
+  await run(5000);
+  t.equal((await nodesOf('new')).length, 2);
+});
+
+t.test("a Job's next round of pods is a gang again, although the first round has succeeded", async (t) => {
+  const { client, run, place, nodesOf, ofJob } = await endedJob(t, 4);
+  await create(client, pod('other', { cpu: '4', nodeName: 'n0' }));
+  for (const i of range(4)) {
+    await create(client, ofJob('job', `new-${i}`));
+    await run(200);
+  }
+  await run(5000);
+  t.same(await nodesOf('new'), []);
+  t.match(await place('new-0'), 'needs 4 pods, and 3 fit.');
+});
+
+t.test('the succeeded pods of an earlier Job do not count for the next Job in the same PodGroup', async (t) => {
+  const { client, run, nodesOf, ofJob } = await endedJob(t, 4);
+  await create(client, ofJob('next', 'new-0'));
+  await run(5000);
+  t.same(await nodesOf('new'), []);
+});
+
+t.test('pods that share a claim find the only node with devices for all, behind many roomier nodes', async (t) => {
+  const { client, run, nodesOf } = await gangCluster(t);
+  const resourceClaims = (own: string) => ['shared', own].map((name) => ({ name, resourceClaimName: name }));
+  await create(client, gpuClass(), claim('shared'));
+  await create(
+    client,
+    range(40).map((i) => [node(`n${i}`, { cpu: '64' }), slice(`n${i}`, gpus(3))]),
+  );
+  await create(client, node('only'), slice('only', gpus(4)), gang('g', 3));
+  await create(
+    client,
+    range(3).map((i) => [
+      claim(`own-${i}`),
+      pod(`g-${i}`, { cpu: '1', ...inGroup('g'), resourceClaims: resourceClaims(`own-${i}`) }),
+    ]),
+  );
+  await run(500);
+  t.same(await nodesOf('g'), ['only', 'only', 'only']);
+});
+
+t.test('pods with an affinity find the only zone with room for all, and try each other zone once', async (t) => {
+  const inZone = (zone: string, count: number, cpu: string) =>
+    range(count).map((i) => node(`${zone}-${i}`, { cpu, labels: { zone } }));
+  const term = { topologyKey: 'zone', labelSelector: { matchLabels: { app: 'g' } } };
+  const affinity = { podAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [term] } };
+  const group = gang('g', 41);
+  const all = members('g', 41, { labels: { app: 'g' }, affinity });
+  const objects = [group, ...inZone('x', 20, '11'), ...inZone('y', 20, '11'), ...inZone('z', 41, '4'), ...all];
+  const profile = standardProfile(objects);
+  let starts = 0;
+  const counter = {
+    name: 'Counter',
+    reserve: (placement: { pod: Pod }) => void (starts += Number(placement.pod === all[0])),
+  };
+  const counting = { ...profile, plugins: [...profile.plugins, { plugin: counter, weight: 1 }] };
+  t.match(explainGroup(all[0], buildSnapshot(objects), counting), '41 fit now.');
+  t.equal(starts, 1 + 3 * 2, 'after the first attempt, each zone costs one measurement and one attempt');
+});

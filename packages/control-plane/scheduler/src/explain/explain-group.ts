@@ -3,7 +3,7 @@ import { type Pod, isFinished, isTerminating, pods as podKind } from '@flotilla/
 import { keyOf } from '@flotilla/api-client';
 import { seededRandomness } from '@flotilla/base';
 import { GroupCycle, type GroupDemand, type GroupResult } from '../framework/group-cycle.ts';
-import type { Profile } from '../framework/profile.ts';
+import { type Profile, gateOf } from '../framework/profile.ts';
 import { SchedulingCycles } from '../framework/scheduling-cycle.ts';
 import { groupKeyOf, minCountOf, topologyKeyOf } from '../nodes/group-table.ts';
 import { type ClusterSnapshot, buildNodeTable, collectNominations, objectsOf } from './snapshot.ts';
@@ -32,16 +32,12 @@ export function explainGroup(pod: Pod, snapshot: ClusterSnapshot, profile: Profi
   const nominations = collectNominations(snapshot);
   const cycles = new SchedulingCycles({ nodes, profile, nominations, randomness: seededRandomness(1) });
   const cycle = new GroupCycle({ nodes, profile, nominations, cycles });
-  const needed = cycle.lacking(group);
-  if (!cycle.isEnabled || needed <= 0) return undefined;
+  if (!cycle.isEnabled || cycle.lacking(group) <= 0) return undefined;
   const isReady = (one: Pod): boolean =>
-    !one.spec.nodeName &&
-    !isFinished(one) &&
-    !isTerminating(one) &&
-    profile.plugins.every(({ plugin }) => !plugin.preEnqueue?.(one));
-  const all = objectsOf(snapshot, podKind);
-  const demand = { group, needed, pods: all.filter((one) => groupKeyOf(one) === keyOf(group) && isReady(one)) };
-  if (demand.pods.length < needed) return describeLackOfPods(demand);
+    !one.spec.nodeName && !isFinished(one) && !isTerminating(one) && gateOf(one, profile) === undefined;
+  const pods = objectsOf(snapshot, podKind).filter((one) => groupKeyOf(one) === keyOf(group) && isReady(one));
+  const demand = { group, pods, needed: cycle.needed(group, pod, Math.max(1, pods.length)) };
+  if (pods.length < demand.needed) return describeLackOfPods(demand);
   const result = cycle.place(demand);
   if (result.fits) return `${describeMiss(demand, { ...result, miss: undefined }).message.slice(0, -1)} now.`;
   const { message, hint } = describeMiss(demand, result);

@@ -87,6 +87,7 @@ export function buildEmptyTable(snapshot: ClusterSnapshot): NodeTable {
   const { inventory, ledger } = table.devices;
   ledger.followPods(true);
   for (const group of objectsOf(snapshot, podGroups)) table.groups.byKey.set(keyOf(group), group);
+  if (table.groups.byKey.size > 0) for (const pod of objectsOf(snapshot, podKind)) table.groups.noteOutcome(pod);
   for (const one of objectsOf(snapshot, deviceClasses)) inventory.setClass(one.metadata.name, one);
   for (const rule of objectsOf(snapshot, deviceTaintRules)) inventory.setRule(rule.metadata.name, rule);
   for (const claim of objectsOf(snapshot, resourceClaims)) ledger.put(claim);

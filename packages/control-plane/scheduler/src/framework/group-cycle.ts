@@ -69,6 +69,17 @@ const cpuOf = (pod: Pod): number => computePodRequests(pod).requests.get('cpu') 
 const hardestFirst = (a: Pod, b: Pod): number =>
   needsNeighbors(a) - needsNeighbors(b) || claimCount(b) - claimCount(a) || cpuOf(b) - cpuOf(a);
 
+/**
+ * Returns how many pods must be placed at once, of the `lacking` that a group is short of its `minCount`. A pod that has
+ * `succeeded` may get no successor, so the group does not wait for one. Successors that are `ready` do start together.
+ */
+export const quorum = ({
+  lacking,
+  ready,
+  succeeded,
+}: Readonly<Record<'lacking' | 'ready' | 'succeeded', number>>): number =>
+  Math.min(lacking, Math.max(ready, lacking - succeeded));
+
 export class GroupCycle {
   /** False if the profile has disabled GangScheduling, so that it schedules each pod alone. */
   readonly isEnabled: boolean;
@@ -81,9 +92,15 @@ export class GroupCycle {
     this.isEnabled = input.profile.plugins.some(({ plugin }) => plugin.name === 'GangScheduling');
   }
 
-  /** Returns how many more pods of a group must be placed at once. Further pods are scheduled alone. */
+  /** Returns how many pods a group is short of its `minCount`. Further pods are scheduled alone. */
   lacking(group: PodGroup): number {
     return minCountOf(group) - this.#input.nodes.groups.placed(keyOf(group)).size;
+  }
+
+  /** Returns the `quorum` of a group that has `ready` pods to schedule, such as `member`. */
+  needed(group: PodGroup, member: Pod, ready: number): number {
+    const succeeded = this.#input.nodes.groups.succeededPeers(member).size;
+    return quorum({ lacking: this.lacking(group), ready, succeeded });
   }
 
   /** Places as many of the pods as fit, if that is enough. */
@@ -107,18 +124,29 @@ export class GroupCycle {
     });
   }
 
-  /** Tries other nodes for the first pod, if its node decides where the others can go. */
+  /** Starts from other nodes, if the node of the first pod decides where the others can go. */
   #placeTied(demand: GroupDemand, choosesDomain: boolean): GroupResult | undefined {
-    const { nodes, cycles } = this.#input;
-    const first = demand.pods[0] as Pod;
-    for (const row of firstRowsOfTied(demand.pods, nodes, () => cycles.checkFor(first))) {
+    const { nodes } = this.#input;
+    for (const row of firstRowsOfTied(demand, nodes, (at) => this.#countFitting(demand.pods, at))) {
       const { name, labels } = nodes.node(row).metadata;
       const domain = choosesDomain ? labels?.[topologyKeyOf(demand.group) ?? ''] : undefined;
-      const wishes = new Map([[keyOf(first), { node: name }]]);
+      const wishes = new Map(demand.pods.map((pod) => [keyOf(pod), { node: name }]));
       const result = this.#placeIn(domain, { ...demand, wishes }, { explains: false });
       if (result.fits) return result;
     }
     return undefined;
+  }
+
+  /** Returns how many of the pods, taken in order, fit on one node together. */
+  #countFitting(pods: readonly Pod[], row: number): number {
+    const places: Place[] = [];
+    for (const pod of pods) {
+      const place = this.take(pod, row);
+      if (!place) break;
+      places.push(place);
+    }
+    this.drop(places);
+    return places.length;
   }
 
   /** Runs the podGroupPostFilter plugins for a group that does not fit, until one nominates nodes. */

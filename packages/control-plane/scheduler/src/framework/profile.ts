@@ -2,6 +2,7 @@
  * A profile is the ordered list of plugins, with their score weights, that schedules the pods with a given
  * `schedulerName`.
  */
+import type { Pod } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { AnyPlugin } from './plugin.ts';
 
@@ -36,4 +37,13 @@ export function createProfile(schedulerName: string, plugins: readonly WeightedP
     throw new OperatingError('INVALID_PROFILE', `profile ${schedulerName}: ${problems.join('; ')}`);
   }
   return { schedulerName, plugins: plugins.map(({ plugin, weight = 1 }) => ({ plugin, weight })) };
+}
+
+/** Returns why a preEnqueue plugin keeps a pod out of the queue, if one does. */
+export function gateOf(pod: Pod, { plugins }: Profile): string | undefined {
+  for (const { plugin } of plugins) {
+    const rejection = plugin.preEnqueue?.(pod);
+    if (rejection) return rejection.reasons.join(', ');
+  }
+  return undefined;
 }

@@ -143,18 +143,23 @@ function placeAll(
   placed: (pod: Pod, node: string) => void,
 ): Pick<Simulation, 'pods' | 'evictions'> {
   const { nodes } = scheduler;
-  const stayed = new Map<string, Outcome>();
+  const decided = new Map<string, Outcome>();
   for (const { pod, formerNode: node = '' } of coming) {
+    const gate = scheduler.gateOf(pod);
+    if (gate !== undefined) {
+      decided.set(keyOf(pod), { outcome: 'waits', why: gate });
+      continue;
+    }
     const row = nodes.rowOf(node);
     // The pods of a group must not be placed one by one.
     if (row === undefined || pod.spec.schedulingGroup || scheduler.checkFor(pod)(row)) continue;
     scheduler.put(pod, row);
     placed(pod, node);
-    stayed.set(keyOf(pod), { outcome: 'fits', node });
+    decided.set(keyOf(pod), { outcome: 'fits', node });
   }
-  const moving = coming.map(({ pod }) => pod).filter((pod) => !stayed.has(keyOf(pod)));
+  const moving = coming.map(({ pod }) => pod).filter((pod) => !decided.has(keyOf(pod)));
   const { outcomes, evictions } = scheduler.settle(moving, placed);
-  const outcomeOf = (pod: Pod): Outcome => outcomes.get(keyOf(pod)) ?? stayed.get(keyOf(pod)) ?? { outcome: 'gone' };
+  const outcomeOf = (pod: Pod): Outcome => outcomes.get(keyOf(pod)) ?? decided.get(keyOf(pod)) ?? { outcome: 'gone' };
   return {
     pods: coming.map(({ pod }) => ({ pod: keyOf(pod), ...outcomeOf(pod) })),
     evictions: evictions.map(({ victim, node, preemptor }) => ({

@@ -11,7 +11,7 @@ import type { ClusterSnapshot } from '../explain/snapshot.ts';
 import { GroupCycle, type GroupDemand } from '../framework/group-cycle.ts';
 import { profileFor } from '../explain/profiles.ts';
 import { Nominations, priorityOf } from '../framework/nominations.ts';
-import type { Profile } from '../framework/profile.ts';
+import { type Profile, gateOf } from '../framework/profile.ts';
 import type { Diagnosis, PluginRejection } from '../framework/rejection.ts';
 import { SchedulingCycles } from '../framework/scheduling-cycle.ts';
 import { leanPod } from '../nodes/lean-pod.ts';
@@ -96,6 +96,11 @@ export class SimulatedScheduler {
     return profileFor(pod, this.#profiles).cycles.checkFor(pod);
   }
 
+  /** Returns why the scheduler would not even attempt the pod, if it would not. */
+  gateOf(pod: Pod): string | undefined {
+    return gateOf(pod, profileFor(pod, this.#profiles));
+  }
+
   /** Places the pod on a node where it fits. */
   put(pod: Pod, row: number): Place {
     this.nodes.removePod(keyOf(pod));
@@ -156,7 +161,7 @@ export class SimulatedScheduler {
     const group = first && this.nodes.groups.of(first);
     if (!first || !group) return undefined;
     const { groupCycle } = profileFor(first, this.#profiles);
-    const needed = groupCycle.isEnabled ? groupCycle.lacking(group) : 0;
+    const needed = groupCycle.isEnabled ? groupCycle.needed(group, first, pods.length) : 0;
     return needed > 0 ? { group, pods, needed } : undefined;
   }
 
