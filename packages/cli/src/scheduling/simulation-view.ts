@@ -91,7 +91,9 @@ function compactionVerdicts(compaction: Compaction): readonly string[] {
   const listed = (pods: readonly string[], text: string): readonly string[] =>
     pods.length === 0 ? [] : [`Not counted: ${counted(pods.length, 'pod')} ${text}, such as ${pods[0]}.`];
   return [
-    `The workload needs ${counted(nodes, 'node')} (${range}), and the cluster has ${usableNodes}. The pods' requests add up to ${counted(sumOfRequests, 'node')}.`,
+    usableNodes === 0
+      ? 'There are no pods to place, so the workload needs no node.'
+      : `The workload needs ${counted(nodes, 'node')} (${range}), and the cluster has ${usableNodes}. The pods' requests add up to ${counted(sumOfRequests, 'node')}.`,
     ...listed(unschedulable, 'that no node can hold'),
     ...listed(pending, 'left pending'),
   ];

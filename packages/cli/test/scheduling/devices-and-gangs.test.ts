@@ -63,3 +63,28 @@ t.test("simulate gives a manifest's PodGroup the priority of its class", async (
 {apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: high}, value: 10}`;
   t.match(await simulated('aa', urgent), /All 4 fit/);
 });
+
+t.test('simulate places no pod of a gang while one that it needs has a scheduling gate', async (t) => {
+  const member = (name: string, more = '') => `---
+{apiVersion: v1, kind: Pod, metadata: {name: ${name}},
+ spec: {containers: [{name: c, image: c}], schedulingGroup: {podGroupName: g}, ${more}}}`;
+  const manifest = [
+    '{apiVersion: scheduling.k8s.io/v1beta1, kind: PodGroup, metadata: {name: g}, spec: {schedulingPolicy: {gang: {minCount: 2}}}}',
+    member('free'),
+    member('gated', 'schedulingGates: [{name: quota}]'),
+  ];
+  const printed = await simulated('a', manifest.join('\n'));
+  t.match(printed, /waits until 2 pods are ready to be scheduled, and has 1/);
+  t.match(printed, /waiting for scheduling gates: \[quota\]/);
+});
+
+t.test('simulate names a ResourceClaimTemplate that is missing', async (t) => {
+  const printed = await simulated('aa', training.replace('TemplateName: two-gpus', 'TemplateName: typo'));
+  t.match(printed, /check that ResourceClaimTemplate "default\/typo" exists/);
+});
+
+t.test('simulate --compact does not say that a cluster without pods has no nodes', async (t) => {
+  const printed = await output(['simulate', '--snapshot', cluster('aa'), '--compact']);
+  t.match(printed, /There are no pods to place/);
+  t.notMatch(printed, /the cluster has 0/);
+});
