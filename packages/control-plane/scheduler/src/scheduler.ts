@@ -217,9 +217,9 @@ class Term {
     const { queued, scheduled } = attempt;
     const { pod } = queued;
     const key = keyOf(pod);
-    const promisedNode = this.#nominations.nodeOf(key);
-    const check = scheduled.cycles.checkFor(pod);
-    const result = runPostFilters(attempt, { pod, nodes: this.#nodes, diagnosis, promisedNode, check });
+    const input = scheduled.cycles.unschedulable(pod, diagnosis);
+    const { promisedNode } = input;
+    const result = runPostFilters(attempt, input);
     if (result?.outcome === 'nominate') {
       this.#view.nominate(pod, result.node);
       this.#options.metrics?.preempted(result.victims.length);

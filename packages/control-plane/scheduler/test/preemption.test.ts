@@ -3,8 +3,12 @@
  */
 import { type Pod, nodes, notFound, podDisruptionBudgets, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
+import { seededRandomness } from '@flotilla/base';
+import { buildNodeTable, buildSnapshot } from '@flotilla/scheduler';
 import t, { type Test } from 'tap';
 import { cluster } from './support/cluster.ts';
+import { cyclesOver, standardProfile } from './support/cycles.ts';
+import { create } from './support/devices.ts';
 import { node, pod } from './support/objects.ts';
 
 const named = (name: string) => ({ namespace: 'default', name });
@@ -177,3 +181,39 @@ for (const isStuck of [false, true]) {
     },
   );
 }
+
+t.test('pods that are alike search for victims again only on the nodes that have changed', async (t) => {
+  const holders = ['a', 'b', 'c'].map((name, i) => holder(`on-${name}`, name, '4', i));
+  const objects = [node('a'), node('b'), node('c'), ...holders];
+  const [table, profile] = [buildNodeTable(buildSnapshot(objects)), standardProfile(objects)];
+  const cycles = cyclesOver(table, { profile, randomness: seededRandomness(1) });
+  const { plugin } = profile.plugins.find((one) => one.plugin.postFilter);
+  let searched = new Set<string>();
+  const choose = (name: string, priority: number) => {
+    const urgent = pod(name, { cpu: '2', priority });
+    const result = cycles.run(urgent);
+    if (result.outcome === 'fits') return result.node;
+    const input = cycles.unschedulable(urgent, result.diagnosis);
+    searched = new Set();
+    const check = (row: number) => (searched.add(table.nameOf(row)), input.check(row));
+    return [plugin.postFilter({ ...input, check }).node, [...searched].sort()] as unknown;
+  };
+  t.same(choose('first', 10), ['a', ['a', 'b', 'c']]);
+  t.same(choose('second', 10), ['a', []]);
+  table.putPod('default/on-a', holder('on-a', 'a', '4', 5), 'a');
+  t.same(choose('third', 10), ['b', ['a']]);
+  t.same(choose('less-urgent', 1), [undefined, []]);
+});
+
+t.test('a PodDisruptionBudget that appears between two preemptions protects its pod from the second', async (t) => {
+  const { client, run } = await cluster(t);
+  const holders = ['a', 'b', 'c'].map((name, i) => holder(`on-${name}`, name, '4', i));
+  await create(client, node('a'), node('b'), node('c'), holders, pod('first', { cpu: '4', priority: 10 }));
+  await run(500);
+  const [metadata, spec] = [named('guard'), { minAvailable: 1, selector: { matchLabels: { name: 'on-b' } } }];
+  await create(client, { apiVersion: 'policy/v1', kind: 'PodDisruptionBudget', metadata, spec });
+  await run(100);
+  await create(client, pod('second', { cpu: '4', priority: 10 }));
+  await run(500);
+  t.same(await endingPods(client), ['on-a', 'on-c']);
+});

@@ -9,10 +9,12 @@ export function diagnoseRejections(
   const rejections: (PluginRejection | undefined)[] = [];
   const rejectedBy = new Set<string>();
   let isError = false;
-  for (const row of nodes.rows()) {
+  let plugin: string | undefined;
+  for (let row = 0; row < nodes.rowsEnd; row++) {
+    if (!nodes.isCandidate(row)) continue;
     const rejection = rejectionOf(row);
     rejections[row] = rejection;
-    if (rejection) rejectedBy.add(rejection.plugin);
+    if (rejection && rejection.plugin !== plugin) rejectedBy.add((plugin = rejection.plugin));
     isError ||= rejection?.rejection.isError === true;
   }
   return { message: countedReasons(nodes.nodeCount, rejections), rejectedBy, rejections, isError };

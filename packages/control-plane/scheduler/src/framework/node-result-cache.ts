@@ -46,6 +46,8 @@ export class NodeResultCache {
   readonly #rejections: (PluginRejection | undefined)[] = [];
   /** The rejections that are errors, by row. */
   readonly #errors = new Map<number, PluginRejection>();
+  /** What `remember` has computed for each row since the row last changed. */
+  readonly #remembered = new Map<number, { readonly question: string; readonly answer: unknown }>();
   #ranking = new Ranking(0);
   /** The position in the node table's change log up to which the cached results are current. */
   #seen = -Infinity;
@@ -85,6 +87,16 @@ export class NodeResultCache {
     return this.#rejections[row];
   }
 
+  /** Returns the result of `compute`, which is called again only if the row or the question has changed. */
+  remember<T>(row: number, question: string, compute: () => T): T {
+    const known = this.#remembered.get(row);
+    // The cast is safe because a question always has answers of one type.
+    if (known?.question === question) return known.answer as T;
+    const answer = compute();
+    this.#remembered.set(row, { question, answer });
+    return answer;
+  }
+
   /** Recomputes the cached results for the nodes that changed since the last call. */
   refresh(): void {
     const { changes, rowsEnd } = this.#nodes;
@@ -95,6 +107,7 @@ export class NodeResultCache {
   }
 
   #judge(row: number): void {
+    if (this.#remembered.size > 0) this.#remembered.delete(row);
     const candidate = this.#nodes.isCandidate(row);
     const rejection = candidate ? runFilters(this.#filters, this.#pod, this.#nodes, row) : undefined;
     this.#rejections[row] = rejection;

@@ -70,6 +70,10 @@ export class Nominations {
     return [...(this.#byNode.get(node) ?? [])].map(({ key }) => key);
   }
 
+  hasAnyOn(node: string): boolean {
+    return this.#byNode.has(node);
+  }
+
   podsOn(node: string): readonly Pod[] {
     return [...(this.#byNode.get(node) ?? [])].map(({ pod }) => pod);
   }

@@ -57,6 +57,12 @@ export interface UnschedulablePod {
    * @returns the rejection, or undefined if the pod fits
    */
   check(row: number): PluginRejection | undefined;
+  /**
+   * Returns the result of `compute`, or an earlier answer to the same question if `check` has not changed for that row.
+   * `compute` may depend only on the question, on `check` and on the node's pods.
+   * @internal
+   */
+  remember<T>(row: number, question: string, compute: () => T): T;
 }
 
 export type PostFilterResult =

@@ -14,7 +14,7 @@ import { diagnoseRejections, diagnosisOfAll } from './diagnosis.ts';
 import { type PreparedFilters, type ReadyFilter, runFilters, prepareFilters } from './filters.ts';
 import { NodeResultCache } from './node-result-cache.ts';
 import type { Nominations } from './nominations.ts';
-import type { AnyPlugin } from './plugin.ts';
+import type { AnyPlugin, UnschedulablePod } from './plugin.ts';
 import type { Profile, WeightedPlugin } from './profile.ts';
 import type { Ranking } from './ranking.ts';
 import type { Diagnosis, PluginRejection } from './rejection.ts';
@@ -109,9 +109,10 @@ export class SchedulingCycles {
   #choose(cycle: CycleState, wish: string | undefined, nominated: Map<number, PluginRejection>): number | undefined {
     const { nodes, nominations } = this.#input;
     const { pod } = cycle;
+    let check: ReturnType<SchedulingCycles['checkFor']> | undefined;
     const isFree = (row: number): boolean => {
       const places = nominations.placesBefore(pod, nodes, row);
-      const rejection = places.length === 0 ? undefined : this.checkFor(pod)(row);
+      const rejection = places.length === 0 ? undefined : (check ??= this.checkFor(pod))(row);
       if (rejection) nominated.set(row, rejection);
       return !rejection;
     };
@@ -155,6 +156,19 @@ export class SchedulingCycles {
       // The pods nominated to this node may never be bound to it, so the pod must also fit without them.
       return beside(places, nodes, () => check(row)) ?? check(row);
     };
+  }
+
+  /** Returns the input of the postFilter plugins for a pod that `run` has just found unschedulable. */
+  unschedulable(pod: Pod, diagnosis: Diagnosis): UnschedulablePod {
+    const { nodes, nominations } = this.#input;
+    const promisedNode = nominations.nodeOf(keyOf(pod));
+    // The allocator's answers also depend on how much of its work budget is left.
+    const cycle = nodes.devices.needsOf(pod) === undefined ? this.#beginCycle(pod, undefined) : undefined;
+    const results =
+      cycle?.prepared.outcome === 'ask' && cycle.prepared.filters.length === 0 ? cycle.results : undefined;
+    const remember: UnschedulablePod['remember'] = (row, question, compute) =>
+      results && !nominations.hasAnyOn(nodes.nameOf(row)) ? results.remember(row, question, compute) : compute();
+    return { pod, nodes, diagnosis, promisedNode, check: this.checkFor(pod), remember };
   }
 
   #beginCycle(pod: Pod, stopwatch: Stopwatch | undefined): CycleState {

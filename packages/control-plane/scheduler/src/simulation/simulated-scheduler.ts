@@ -205,8 +205,9 @@ export class SimulatedScheduler {
   }
 
   #preempt(pod: Pod, diagnosis: Diagnosis): { readonly node: string; readonly victims: readonly Pod[] } | undefined {
-    const input = { pod, nodes: this.nodes, diagnosis, promisedNode: undefined, check: this.checkFor(pod) };
-    for (const { plugin } of profileFor(pod, this.#profiles).plugins) {
+    const { cycles, plugins } = profileFor(pod, this.#profiles);
+    const input = { ...cycles.unschedulable(pod, diagnosis), promisedNode: undefined };
+    for (const { plugin } of plugins) {
       const result = plugin.postFilter?.(input);
       if (result?.outcome === 'nominate') return result;
     }

@@ -14,6 +14,11 @@ export interface Candidate {
   readonly violations: number;
 }
 
+interface Limits {
+  readonly budgets: readonly PodDisruptionBudget[];
+  readonly below: number;
+}
+
 const noVictims: PluginRejection = {
   plugin: 'DefaultPreemption',
   rejection: { reasons: ['No preemption victims found for incoming pod'], resolvable: false },
@@ -24,10 +29,10 @@ const noVictims: PluginRejection = {
  * It first removes all such pods from the node table. If the pending pod then fits, it adds them back one by one, most
  * important first. A pod becomes a victim only if adding it back makes the pending pod stop fitting.
  */
-export function candidateOn(
+function candidateOn(
   row: number,
   { nodes, check }: UnschedulablePod,
-  { budgets, below }: { readonly budgets: readonly PodDisruptionBudget[]; readonly below: number },
+  { budgets, below }: Limits,
 ): Candidate | PluginRejection {
   const units = unitsAmong(nodes.podsOn(row), nodes, below);
   if (units.length === 0) return noVictims;
@@ -50,6 +55,22 @@ export function candidateOn(
     victims.forEach(add);
     return { row, victims, violations: violations.length };
   });
+}
+
+/**
+ * Returns `candidateOn` for one pod. It reuses what was found for earlier pods of the same kind on unchanged nodes, except
+ * on nodes with pods of a group, whose victims may depend on other nodes.
+ */
+export function candidateFinder(
+  unschedulable: UnschedulablePod,
+  limits: Limits,
+): (row: number) => Candidate | PluginRejection {
+  const versions = limits.budgets.map(({ metadata }) => metadata.resourceVersion);
+  const question = `victims below ${limits.below} with budgets ${versions.join()}`;
+  const find = (row: number) => candidateOn(row, unschedulable, limits);
+  const hasGroups = (row: number): boolean =>
+    [...unschedulable.nodes.podsOn(row)].some(({ pod }) => pod.spec.schedulingGroup);
+  return (row) => unschedulable.remember(row, question, () => (hasGroups(row) ? undefined : find(row))) ?? find(row);
 }
 
 /**

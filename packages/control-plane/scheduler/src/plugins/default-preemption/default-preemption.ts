@@ -17,7 +17,7 @@ import type { PluginRejection } from '../../framework/rejection.ts';
 import type { NodeTable, Place } from '../../nodes/node-table.ts';
 import { Evictions } from './evictions.ts';
 import { findGroupVictims } from './group-victims.ts';
-import { type Candidate, bestCandidate, candidateOn } from './candidate.ts';
+import { type Candidate, bestCandidate, candidateFinder } from './candidate.ts';
 
 export interface DefaultPreemptionArgs {
   /**
@@ -119,12 +119,13 @@ export function defaultPreemption(
   const search = (unschedulable: UnschedulablePod, rows: readonly number[]) => {
     const budgets = context.cache(podDisruptionBudgets).list();
     const below = victimsBelow(priorityOf(unschedulable.pod));
+    const findOn = candidateFinder(unschedulable, { budgets, below });
     const candidates: Candidate[] = [];
     const rejections: PluginRejection[] = [];
     let hasHarmless = false;
     const start = Math.floor(context.randomness.next() * rows.length);
     for (let i = 0; i < rows.length; i++) {
-      const found = candidateOn(rows[(start + i) % rows.length] ?? -1, unschedulable, { budgets, below });
+      const found = findOn(rows[(start + i) % rows.length] ?? -1);
       if (!('victims' in found)) {
         rejections.push(found);
         continue;
@@ -146,7 +147,8 @@ export function defaultPreemption(
       if (hasTerminatingVictims(unschedulable, isEnding)) {
         return helpless('not eligible due to a terminating pod on the nominated node.', true);
       }
-      const rows = [...nodes.rows()].filter((row) => diagnosis.rejections[row]?.rejection.resolvable === true);
+      const rows: number[] = [];
+      diagnosis.rejections.forEach((one, row) => one?.rejection.resolvable === true && rows.push(row));
       const { candidates, rejections } = search(unschedulable, rows);
       const best = bestCandidate(candidates);
       if (!best) {
