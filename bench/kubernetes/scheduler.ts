@@ -13,6 +13,13 @@ const classic = ['SchedulingBasic', 'TopologySpreading', 'SchedulingPodAffinity'
 const further = [
   'SchedulingCSIPVs',
   'Unschedulable',
+  'SchedulingWhileGated',
+  'SchedulingGatedPodsWithPodAffinityImpactForThroughput',
+  'EventHandlingPodDelete',
+  'EventHandlingPodUpdate',
+  'EventHandlingPodAdd',
+  'EventHandlingNodeAdd',
+  'EventHandlingNodeUpdate',
   'PreemptionBasic',
   'HostPortConflict',
   'SchedulingWithResourceClaimTemplate',

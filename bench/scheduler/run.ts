@@ -161,12 +161,15 @@ export async function measure(
   const { resourceVersion } = await client.resource(pods).list({ namespace: measuredNamespace, limit: 1 });
 
   const bound = new Set<string>();
+  const rejected = new Set<string>();
   let [firstMs, lastMs] = [0, 0];
   const followBindings = async (): Promise<void> => {
     const events = client.resource(pods).watch({ namespace: measuredNamespace, resourceVersion, signal });
     for await (const { object } of events) {
-      const { metadata, spec } = object as Pod;
-      if (!metadata.name.startsWith('measured-') || (spec.nodeName ?? '') === '') continue;
+      const { metadata, spec, status } = object as Pod;
+      if (!metadata.name.startsWith('measured-')) continue;
+      if (status?.conditions?.some(({ reason }) => reason === 'Unschedulable')) rejected.add(metadata.name);
+      if ((spec.nodeName ?? '') === '') continue;
       lastMs = performance.now();
       firstMs ||= lastMs;
       if (bound.add(metadata.name).size === measured.count) return;
@@ -177,9 +180,7 @@ export async function measure(
     const scheduler = await startScheduler(scope, plane.schedulerKubeconfig, side, {
       hasGroups: [measured, workload.waiting].some((set) => set?.template.group),
     });
-    const rejected = (): Promise<number> => scheduler.metric('scheduler_pending_pods{queue="unschedulable"}');
-    if (blocked)
-      await until('all pods are rejected', async () => (await rejected()) >= measured.count, { pauseMs: 100 });
+    if (blocked) await until('all pods are rejected', () => rejected.size === measured.count, { pauseMs: 100 });
     const startMs = blocked ? performance.now() : scheduler.leadsMs;
     const servers = plane.processes().filter(({ name }) => name.includes('apiserver'));
     const pids = [scheduler, ...servers].map(({ pid }) => pid);
