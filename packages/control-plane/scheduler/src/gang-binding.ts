@@ -92,9 +92,9 @@ export class GangBinding {
       );
     });
     const member = this.#bound[0]?.pod ?? informers.informer(pods).get([...this.#wishes.keys()][0] ?? '');
-    const earlier = new Set(member && nodes.groups.succeededPeers(member));
-    for (const { pod } of ended) earlier.delete(keyOf(pod));
-    const needed = quorum({ lacking: groupCycle.lacking(this.#group) - ended.length, ready, succeeded: earlier.size });
+    const counted = ended.map(({ pod }) => pod);
+    const succeeded = member ? nodes.groups.succeededPeers(member, counted) : 0;
+    const needed = quorum({ lacking: groupCycle.lacking(this.#group) - ended.length, ready, succeeded });
     if (needed <= 0) return true;
     const members = queue.popGroup(keyOf(this.#group));
     const demand = { group: this.#group, pods: members.map(({ pod }) => pod), needed, wishes: this.#wishes, isStrict };

@@ -6,7 +6,7 @@
  * A group that waits holds nothing, unless all that it needs will be its own once pods of lower priority have ended. Its
  * pods are then nominated for those nodes. Two groups therefore never wait for each other.
  */
-import { type Pod, type PodGroup, podGroups, pods } from '@flotilla/api';
+import { type Pod, type PodGroup, controllerOf, deepEqual, podGroups, pods } from '@flotilla/api';
 import { type ApiClient, type EventRecorder, type InformerFactory, keyOf } from '@flotilla/api-client';
 import type { Clock, Logger } from '@flotilla/base';
 import { isFatal } from './framework/api-writes.ts';
@@ -20,7 +20,7 @@ import type { Profile } from './framework/profile.ts';
 import type { Reservations } from './framework/reservations.ts';
 import type { SchedulingCycles } from './framework/scheduling-cycle.ts';
 import type { SchedulerMetrics } from './metrics.ts';
-import { groupKeyOf } from './nodes/group-table.ts';
+import { groupKeyOf, jobsWithLostSuccesses } from './nodes/group-table.ts';
 import type { NodeTable } from './nodes/node-table.ts';
 import type { PodReports } from './pod-reports.ts';
 import type { SchedulingQueue } from './queue/scheduling-queue.ts';
@@ -84,10 +84,15 @@ export class GroupScheduler {
     informers.informer(pods).addIndexers({ podGroup: (pod) => [groupKeyOf(pod) ?? []].flat() });
     const put = (group: PodGroup, old?: PodGroup): void => {
       nodes.groups.byKey.set(keyOf(group), group);
-      if (old?.metadata.generation !== group.metadata.generation || !old) queue.reconsiderGroup(keyOf(group));
+      const isAlike =
+        old &&
+        old.metadata.generation === group.metadata.generation &&
+        deepEqual(jobsWithLostSuccesses(old), jobsWithLostSuccesses(group));
+      if (!isAlike) queue.reconsiderGroup(keyOf(group));
       this.#resume(group);
     };
-    this.close = informers.informer(podGroups).onChange({
+    const stopPods = informers.informer(pods).onChange({ deleted: (pod) => this.#podDeleted(pod) });
+    const stopGroups = informers.informer(podGroups).onChange({
       added: put,
       updated: (old, group) => put(group, old),
       deleted: (group) => {
@@ -97,6 +102,16 @@ export class GroupScheduler {
         queue.reconsiderGroup(keyOf(group));
       },
     });
+    this.close = () => [stopPods, stopGroups].forEach((stop) => stop());
+  }
+
+  /** A Job remembers that a deleted pod had succeeded, and creates no successor. Its gang must remember that too. */
+  #podDeleted(pod: Pod): void {
+    const group = pod.status?.phase === 'Succeeded' ? this.#input.nodes.groups.of(pod) : undefined;
+    const owner = controllerOf(pod);
+    if (group?.spec.schedulingPolicy.gang && owner?.kind === 'Job') {
+      this.#input.inBackground(this.#status.lostSuccess(group, owner.uid));
+    }
   }
 
   /** Schedules the group of a pod that has left the queue. Returns false if the pod is to be scheduled alone. */

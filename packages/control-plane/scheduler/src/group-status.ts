@@ -1,10 +1,14 @@
-/** Writes the conditions of PodGroups: whether a group was scheduled, and the decision that is being carried out. */
+/**
+ * Writes the conditions of PodGroups: whether a group was scheduled, the decision that is being carried out, and
+ * which Jobs have lost succeeded pods.
+ */
 import { type PodGroup, podGroups, timestamp } from '@flotilla/api';
 import { type ApiClient, keyOf, parseResourceVersion } from '@flotilla/api-client';
 import type { Clock, Logger } from '@flotilla/base';
 import { Turns, isFatal, isRefusal, untilAnswered } from './framework/api-writes.ts';
 import type { Placement } from './framework/plugin.ts';
 import { decisionConditions, encodeDecision } from './gang-decision.ts';
+import { jobsWithLostSuccesses, lostSuccessesType } from './nodes/group-table.ts';
 
 interface Input {
   readonly client: ApiClient;
@@ -21,6 +25,8 @@ interface Condition {
 }
 
 const scheduledType = 'PodGroupInitiallyScheduled';
+/** A PodGroup may serve one Job after another, so only the latest are remembered. */
+const jobsMax = 64;
 
 export class GroupStatus {
   readonly #input: Input;
@@ -70,22 +76,44 @@ export class GroupStatus {
     });
   }
 
-  async #report(group: PodGroup, condition: Condition): Promise<void> {
+  /** Records that a succeeded pod of a Job was deleted, as happens when its node is removed. */
+  lostSuccess(group: PodGroup, jobUid: string): Promise<void> {
+    const writing = this.#write(
+      group,
+      (newest) => {
+        const jobs = jobsWithLostSuccesses(newest);
+        const message = [...jobs, jobUid].slice(-jobsMax).join('\n');
+        return jobs.includes(jobUid) ? [] : [{ type: lostSuccessesType, status: 'True', reason: 'Deleted', message }];
+      },
+      { keepsDecision: true },
+    );
+    return this.#unlessRefused(group, writing);
+  }
+
+  #report(group: PodGroup, condition: Condition): Promise<void> {
+    const writing = this.#write(group, ({ status }) => {
+      const old = status?.conditions?.find(({ type }) => type === scheduledType);
+      const isKnown = old?.status === 'True' || (old?.status === condition.status && old.message === condition.message);
+      return isKnown ? [] : [condition];
+    });
+    return this.#unlessRefused(group, writing);
+  }
+
+  async #unlessRefused(group: PodGroup, writing: Promise<void>): Promise<void> {
     try {
-      await this.#write(group, ({ status }) => {
-        const old = status?.conditions?.find(({ type }) => type === scheduledType);
-        const isKnown =
-          old?.status === 'True' || (old?.status === condition.status && old.message === condition.message);
-        return isKnown ? [] : [condition];
-      });
+      await writing;
     } catch (error) {
       if (isFatal(error) || !isRefusal(error)) throw error;
       this.#input.logger.debug('failed to update the status of a PodGroup', { podGroup: keyOf(group), err: error });
     }
   }
 
-  /** Sets the conditions that `wanted` returns, and removes the other conditions of a decision. */
-  #write(group: PodGroup, wanted: (newest: PodGroup) => readonly Condition[]): Promise<void> {
+  /** Sets the conditions that `wanted` returns, and by default removes the other conditions of a decision. */
+  #write(
+    group: PodGroup,
+    wanted: (newest: PodGroup) => readonly Condition[],
+    { keepsDecision = false } = {},
+  ): Promise<void> {
     const { namespace, name, uid, generation: observedGeneration } = group.metadata;
     const { clock, signal } = this.#input;
     return this.#turns.take(keyOf(group), async () => {
@@ -95,7 +123,9 @@ export class GroupStatus {
         observedGeneration,
         lastTransitionTime: timestamp(clock.wallMs()),
       }));
-      const stale = decisionConditions(newest).filter(({ type }) => !set.some((one) => one.type === type));
+      const stale = decisionConditions(newest).filter(
+        ({ type }) => !keepsDecision && !set.some((one) => one.type === type),
+      );
       const conditions = [...set, ...stale.map(({ type }) => ({ type, $patch: 'delete' }))];
       if (conditions.length === 0) return;
       const patch = {

@@ -383,6 +383,24 @@ t.test("a Job's replacement pods are bound together once its other pods have suc
   t.equal((await nodesOf('new')).length, 2);
 });
 
+t.test(
+  "a Job's replacement pods are bound although its succeeded pods were deleted under another leader",
+  async (t) => {
+    const { client, run, stop, start, remove, nodesOf, conditionsOf, ofJob } = await endedJob(t, 2);
+    await Promise.all(['old-0', 'old-1'].map(remove));
+    await run(500);
+    await stop();
+    await start(defaultConfiguration);
+    await create(client, ofJob('job', 'new-0'), ofJob('job', 'new-1'));
+    await run(5000);
+    t.equal((await nodesOf('new')).length, 2);
+    t.same((await conditionsOf('g')).map(({ type }) => type).sort(), [
+      'PodGroupInitiallyScheduled',
+      'SucceededPodsDeleted',
+    ]);
+  },
+);
+
 t.test("a Job's next round of pods is a gang again, although the first round has succeeded", async (t) => {
   const { client, run, place, nodesOf, ofJob } = await endedJob(t, 4);
   await create(client, pod('other', { cpu: '4', nodeName: 'n0' }));

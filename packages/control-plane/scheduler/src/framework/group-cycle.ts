@@ -99,7 +99,7 @@ export class GroupCycle {
 
   /** Returns the `quorum` of a group that has `ready` pods to schedule, such as `member`. */
   needed(group: PodGroup, member: Pod, ready: number): number {
-    const succeeded = this.#input.nodes.groups.succeededPeers(member).size;
+    const succeeded = this.#input.nodes.groups.succeededPeers(member);
     return quorum({ lacking: this.lacking(group), ready, succeeded });
   }
 

@@ -4,7 +4,6 @@ import { keyOf } from '@flotilla/api-client';
 import type { Place } from './node-table.ts';
 
 const noPlaces: ReadonlySet<Place> = new Set();
-const noKeys: ReadonlySet<string> = new Set();
 
 /** Returns the `namespace/name` of a pod's PodGroup, if it has one. */
 export function groupKeyOf({ metadata, spec }: Pod): string | undefined {
@@ -17,6 +16,12 @@ export const minCountOf = ({ spec }: PodGroup): number => spec.schedulingPolicy.
 
 /** Returns the node label whose value all of the group's nodes must share, if there is one. */
 export const topologyKeyOf = ({ spec }: PodGroup): string | undefined => spec.schedulingConstraints?.topology?.[0]?.key;
+
+/** The type of the condition whose message has the UIDs of the Jobs that have lost a succeeded pod, one per line. */
+export const lostSuccessesType = 'SucceededPodsDeleted';
+
+export const jobsWithLostSuccesses = (group: PodGroup | undefined): readonly string[] =>
+  group?.status?.conditions?.find(({ type }) => type === lostSuccessesType)?.message.split('\n') ?? [];
 
 /** Returns a key that the pods of one controller in one group share, or undefined if the pod lacks either. */
 function peersKeyOf(pod: Pod): string | undefined {
@@ -43,11 +48,14 @@ export class GroupTable {
   }
 
   /**
-   * Returns the keys of the succeeded pods that have the same group and the same controller as `pod`. Those of another
-   * controller may be left from an earlier Job that used the PodGroup.
+   * Counts the succeeded pods that have the same group and the same controller as `pod`. Those of another controller may
+   * be left from an earlier Job that used the PodGroup. Returns Infinity if some were deleted, so that any number may have.
+   * @param except pods that don't count
    */
-  succeededPeers(pod: Pod): ReadonlySet<string> {
-    return this.#succeeded.get(peersKeyOf(pod) ?? '') ?? noKeys;
+  succeededPeers(pod: Pod, except: readonly Pod[] = []): number {
+    if (jobsWithLostSuccesses(this.of(pod)).includes(controllerOf(pod)?.uid ?? '')) return Infinity;
+    const keys = this.#succeeded.get(peersKeyOf(pod) ?? '');
+    return keys ? keys.size - except.filter((one) => keys.has(keyOf(one))).length : 0;
   }
 
   /** Notes whether the newest version of a pod has succeeded. A pod that exits because it was deleted has not. */
