@@ -401,6 +401,16 @@ t.test(
   },
 );
 
+t.test("a Job's replacement pods are completed after one of their bindings has failed", async (t) => {
+  const { client, run, hold, nodesOf, ofJob } = await endedJob(t, 2);
+  const release = hold((call) => isBinding(call) && call.ref.name === 'new-1');
+  await create(client, ofJob('job', 'new-0'), ofJob('job', 'new-1'));
+  await run(3000);
+  release(new Error('connection reset'));
+  await run(3000);
+  t.equal((await nodesOf('new')).length, 2);
+});
+
 t.test("a Job's next round of pods is a gang again, although the first round has succeeded", async (t) => {
   const { client, run, place, nodesOf, ofJob } = await endedJob(t, 4);
   await create(client, pod('other', { cpu: '4', nodeName: 'n0' }));
