@@ -276,7 +276,9 @@ void t.test("flotilla why shows each node's score for a pod, or the reason why t
     await output('why web'),
     /\nsmall +NodeResourcesFit +Insufficient cpu \(short by 500m cpu\)\n[^]*\nThe pod is not ready: .+\n\nWarnings:\n {2}BackOff: newer\n {2}FailedMount: mount\n$/,
   );
-  const [headline, gap, heading, ...refusals] = rows(await output('why pod/huge'));
+  const [explanation, warnings] = (await output('why pod/huge')).split('\nWarnings:\n');
+  t.equal(warnings, '  Other: early\n');
+  const [headline, gap, heading, ...refusals] = rows(explanation);
   t.strictSame(
     [headline, gap, heading, refusals.length],
     ['default/huge has no node yet: no room', '', 'NODE | REFUSED BY | REASON', 3],
