@@ -265,6 +265,8 @@ t.test(
     await until(() => readContainerLog(bench, 'logs'), { equals: 'one\ntwo\n' });
     t.equal(await readContainerLog(bench, 'logs', '?tailLines=1'), 'two\n');
     t.equal(await readContainerLog(bench, 'logs', '?tailLines=0'), '');
+    const unlimited = ['tailLines', 'limitBytes', 'sinceSeconds'].map((name) => `${name}=${2n ** 63n - 1n}`);
+    t.equal(await readContainerLog(bench, 'logs', `?${unlimited.join('&')}`), 'one\ntwo\n');
     t.equal(await readContainerLog(bench, 'logs', '?limitBytes=5'), 'one\nt');
     t.match(await readContainerLog(bench, 'logs', '?timestamps=True&tailLines=1'), /^\d{4}-\d\d-\d\dT[\d:.]+Z two\n$/);
     t.equal(await readContainerLog(bench, 'logs', '?sinceSeconds=3600'), 'one\ntwo\n');

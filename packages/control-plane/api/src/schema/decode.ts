@@ -96,6 +96,7 @@ function decodeValue(schema: Schema, value: unknown, walk: Walk): unknown {
  */
 const largeIntegerFields: ReadonlySet<unknown> = new Set([
   'activeDeadlineSeconds',
+  'gracePeriodSeconds',
   'int',
   'ints',
   'observedGeneration',

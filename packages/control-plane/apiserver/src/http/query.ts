@@ -15,14 +15,15 @@ import {
   unsupportedField,
   unsafeDeleteOption,
 } from '@flotilla/api';
+import { clampInteger } from '@flotilla/wire';
 import type { Exchange } from './exchange.ts';
 import type { ListOptions, WatchOptions } from '../registry/read-options.ts';
 
+/** Parses an int64. A value beyond 2^53 is clamped, because Go clients send the largest one to mean "unlimited". */
 function integer(query: URLSearchParams, name: string): number | undefined {
   const text = query.get(name);
   if (text === null || text === '') return undefined;
-  const value = Number(text);
-  if (Number.isSafeInteger(value) && /^-?\d+$/.test(text)) return value;
+  if (/^-?\d+$/.test(text) && BigInt.asIntN(64, BigInt(text)) === BigInt(text)) return clampInteger(Number(text));
   throw badRequest(`the query parameter ${name} must be a whole number, not ${JSON.stringify(text)}`);
 }
 

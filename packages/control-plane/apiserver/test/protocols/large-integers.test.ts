@@ -137,6 +137,23 @@ t.test('a pod keeps large integers through protobuf, a strategic merge patch and
   t.match((await client.remove(path)).text, `"terminationGracePeriodSeconds":${odd}`);
 });
 
+t.test('the largest int64 is accepted as a limit and as a timeout', async (t) => {
+  for (const query of [`limit=${max}`, `limit=${max}&resourceVersion=1`, `timeoutSeconds=${max}&limit=${-max - 1n}`])
+    t.equal((await client.get(`/api/v1/namespaces?${query}`)).code, 200, query);
+  t.equal((await client.get(`/api/v1/namespaces?limit=${max + 1n}`)).code, 400);
+});
+
+t.test('the largest int64 is accepted as a grace period, in the query and in the body', async (t) => {
+  await client.create(pods, pod('graceful', { nodeName: 'n1' }));
+  const path = `${pods}/graceful`;
+  const options = `{"gracePeriodSeconds":${max}}`;
+  const inQuery = await client.remove(`${path}?dryRun=All&gracePeriodSeconds=${max}`);
+  const inBody = await client.remove(`${path}?dryRun=All`, options);
+  for (const { text } of [inQuery, inBody]) t.match(text, '"deletionGracePeriodSeconds":9223372036');
+  const eviction = `{"apiVersion":"policy/v1","kind":"Eviction","metadata":{"name":"graceful"},"deleteOptions":${options}}`;
+  t.equal((await client.create(`${path}/eviction`, eviction)).code, 201);
+});
+
 t.test('a quantity that is written as a large integer is exact', async (t) => {
   const { text } = await client.create(
     '/api/v1/namespaces/default/resourcequotas?dryRun=All',

@@ -109,6 +109,6 @@ function parseQuery(query: URLSearchParams, nowMs: number): LogRequest {
 function count(query: URLSearchParams, name: string): number | undefined {
   const text = query.get(name);
   if (text === null) return undefined;
-  if (!/^\d{1,15}$/.test(text)) throw new HttpProblem(400, `${name} must be a non-negative integer, not "${text}"`);
+  if (!/^\d{1,19}$/.test(text)) throw new HttpProblem(400, `${name} must be a non-negative integer, not "${text}"`);
   return Number(text);
 }

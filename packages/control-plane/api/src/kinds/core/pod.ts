@@ -37,7 +37,7 @@ function gracePeriodSeconds(pod: Pod, requestedSeconds: number | undefined): num
   // The grace period is at least 1 s, because with 0 the Pod object would be removed before its containers have
   // stopped.
   if (requestedSeconds === undefined && timeout !== undefined) return Math.max(1, timeout);
-  const seconds = requestedSeconds ?? Number(spec.terminationGracePeriodSeconds ?? 0);
+  const seconds = Number(requestedSeconds ?? spec.terminationGracePeriodSeconds ?? 0);
   return seconds < 0 ? 1 : seconds;
 }
 
