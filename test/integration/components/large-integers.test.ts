@@ -41,7 +41,9 @@ for (const transport of ['grpc', 'rest'] as const) {
       const stored = await exact.resource(controllerRevisions).get(at(transport));
       t.strictSame([stored.revision, stored.data], [3, data]);
       await t.rejects(resource.update(read), { status: { reason: 'Conflict' } });
-      await t.rejects(resource.create(revisionOf('copy', read.data)), { message: /"id" is beyond 2\^53/u });
+      await t.rejects(resource.create(revisionOf('copy', read.data)), {
+        message: /"id" is beyond 2\^53.*as an int64/u,
+      });
     },
   );
 }

@@ -19,7 +19,7 @@ const isBound = (key: string): boolean => /^(?:maximum|minimum|multipleOf)$/u.te
 
 function roundedError(key: string, value: number): OperatingError {
   const text = `the number ${value} in ${JSON.stringify(key)} is beyond 2^53 and may have been rounded`;
-  return new OperatingError(roundedCode, `${text}: write it as a bigint`);
+  return new OperatingError(roundedCode, `${text}: write it as an int64, which in a program is a bigint`);
 }
 
 /**
