@@ -1,7 +1,9 @@
 /**
- * Records the responses of Kubernetes into the transcript files. Run `node
- * packages/control-plane/api/dist-test/rules/record.js PROGRAM FILE…`, where PROGRAM is the result of `go
- * build ./rules` in `tools/programs/upstream`, which takes a few minutes. Then review the changes as a diff.
+ * Records the responses of Kubernetes into the transcript files. Run these commands in the repository's root, and then
+ * review the changes as a diff. The build takes a few minutes.
+ *
+ *     go -C tools/programs/upstream build -o /tmp/rules ./rules
+ *     node packages/control-plane/api/dist-test/rules/record.js /tmp/rules FILE…
  */
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
