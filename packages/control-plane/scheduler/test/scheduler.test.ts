@@ -263,17 +263,20 @@ t.test(
       { rule: 'a pod that grows has its new size at once', asks: '4', has: '1', conditions: [], fits: false },
       { rule: 'a size that the node refused does not count', asks: '9', has: '1', conditions: infeasible, fits: true },
     ];
-    for (const { rule, asks, has, conditions, fits } of cases) {
+    const ofWholePods = cases.map((one) => ({ ...one, rule: `${one.rule}, also as a whole`, isWhole: true }));
+    for (const { rule, asks, has, conditions, fits, ...level } of [...cases, ...ofWholePods]) {
+      const isWhole = 'isWhole' in level;
       const { client, run, place, pod: get } = await cluster(t);
       const show = async (cpu: string): Promise<void> => {
         const container = { name: 'main', image: 'node', imageID: '', ready: true, restartCount: 0 };
-        const containerStatuses = [{ ...container, resources: { requests: { cpu } }, allocatedResources: { cpu } }];
-        await client
-          .resource(pods)
-          .updateStatus({ ...(await get('resized')), status: { conditions, containerStatuses } });
+        const size = { resources: { requests: { cpu } }, allocatedResources: { cpu } };
+        const status = { conditions, ...(isWhole ? size : { containerStatuses: [{ ...container, ...size }] }) };
+        await client.resource(pods).updateStatus({ ...(await get('resized')), status });
       };
       await client.resource(nodes).create(node('a'));
-      await client.resource(pods).create(pod('resized', { cpu: asks, nodeName: 'a' }));
+      const resized = pod('resized', { cpu: isWhole ? '100m' : asks, nodeName: 'a' });
+      const resources = isWhole ? { requests: { cpu: asks } } : undefined;
+      await client.resource(pods).create({ ...resized, spec: { ...resized.spec, resources } });
       await show(has);
       await client.resource(pods).create(pod('new', { cpu: '1' }));
       await run(500);

@@ -46,7 +46,7 @@ export class NodeResultCache {
   readonly #rejections: (PluginRejection | undefined)[] = [];
   /** The rejections that are errors, by row. */
   readonly #errors = new Map<number, PluginRejection>();
-  /** What `remember` has computed for each row since the row last changed. */
+  /** The answer that `remember` has computed for each row since the row last changed. */
   readonly #remembered = new Map<number, { readonly question: string; readonly answer: unknown }>();
   #ranking = new Ranking(0);
   /** The position in the node table's change log up to which the cached results are current. */

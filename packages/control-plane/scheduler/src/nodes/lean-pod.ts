@@ -3,8 +3,16 @@
  * only a few hundred pod templates, so pods from the same template share one spec object.
  * docs/guides/write-a-scheduler-plugin.md lists the fields that are kept.
  */
-import { type Container, type ContainerStatus, type Pod, type PodSpec, type Volume, deepEqual } from '@flotilla/api';
-import { isInfeasibleResize } from './pod-requests.ts';
+import {
+  type Container,
+  type ContainerStatus,
+  type Pod,
+  type PodSpec,
+  type ResourceList,
+  type Volume,
+  deepEqual,
+} from '@flotilla/api';
+import { type ReportedSize, isInfeasibleResize } from './pod-requests.ts';
 import { saysPreempted } from './preempted.ts';
 import { createSmallKeyCache } from './small-key-cache.ts';
 
@@ -82,11 +90,12 @@ function beingResized(
 ): readonly ContainerStatus[] {
   if (statuses.length === 0) return statuses;
   const byName = new Map(containers.map((container) => [container.name, container]));
-  return statuses.filter(({ name, resources, allocatedResources }) => {
-    if (!resources) return false;
-    const wanted = byName.get(name)?.resources?.requests;
-    return !deepEqual(resources.requests, wanted) || !deepEqual(allocatedResources ?? wanted, wanted);
-  });
+  return statuses.filter((status) => differsFrom(byName.get(status.name)?.resources?.requests, status));
+}
+
+function differsFrom(wanted: ResourceList | undefined, { resources, allocatedResources }: ReportedSize): boolean {
+  if (!resources) return false;
+  return !deepEqual(resources.requests, wanted) || !deepEqual(allocatedResources ?? wanted, wanted);
 }
 
 export function leanPod({ apiVersion, kind, metadata, spec, status }: Pod): Pod {
@@ -101,6 +110,7 @@ export function leanPod({ apiVersion, kind, metadata, spec, status }: Pod): Pod 
     ) ?? [];
   const containerStatuses = beingResized(status?.containerStatuses, spec.containers);
   const initContainerStatuses = beingResized(status?.initContainerStatuses, spec.initContainers);
+  const isResizedAsWhole = spec.resources?.requests && status && differsFrom(spec.resources.requests, status);
   const template = shared(leanSpec(spec));
   return {
     apiVersion,
@@ -128,6 +138,7 @@ export function leanPod({ apiVersion, kind, metadata, spec, status }: Pod): Pod 
       ...(read.length > 0 && { conditions: read }),
       ...(containerStatuses.length > 0 && { containerStatuses }),
       ...(initContainerStatuses.length > 0 && { initContainerStatuses }),
+      ...(isResizedAsWhole && { resources: status.resources, allocatedResources: status.allocatedResources }),
     },
   };
 }

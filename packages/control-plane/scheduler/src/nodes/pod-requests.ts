@@ -59,7 +59,7 @@ const ofTemplates = new WeakMap<readonly Container[], { readonly spec: PodSpec; 
 
 export function computePodRequests(pod: Pod): PodRequests {
   const { spec, status } = pod;
-  if (status?.containerStatuses || status?.initContainerStatuses || !spec?.containers) {
+  if (status?.containerStatuses || status?.initContainerStatuses || status?.resources || !spec?.containers) {
     const requests = ofPods.get(pod) ?? sharedRequests(pod);
     ofPods.set(pod, requests);
     return requests;
@@ -95,7 +95,7 @@ function writtenRequests(pod: Pod): string {
   return JSON.stringify([
     spec?.containers?.map(of),
     spec?.initContainers?.map(of),
-    spec?.resources?.requests,
+    spec?.resources && duringResize(spec.resources.requests, pod.status, pod),
     spec?.overhead,
   ]);
 }
@@ -108,12 +108,14 @@ function counted(pod: Pod): PodRequests {
 
 function count(pod: Pod, assumed: Requests): Requests {
   const { spec } = pod;
-  const ofContainer = (container: Container): Requests => containerRequests(requestListsOf(container, pod), assumed);
+  const ofContainer = (container: Container): Requests => largestRequests(requestListsOf(container, pod), assumed);
   const { running, peak } = initRequests(spec?.initContainers ?? [], ofContainer);
   for (const container of spec?.containers ?? []) addTo(running, ofContainer(container));
   for (const [resource, amount] of peak) raiseTo(running, resource, amount);
   // A pod-level request for a resource overrides the sum of the containers' requests.
-  for (const [resource, amount] of amountsOf(spec?.resources?.requests)) running.set(resource, amount);
+  const own = spec?.resources?.requests;
+  for (const [resource, amount] of own ? largestRequests(duringResize(own, pod.status, pod), new Map()) : [])
+    if (own?.[resource] !== undefined) running.set(resource, amount);
   addTo(running, amountsOf(spec?.overhead));
   return running;
 }
@@ -141,16 +143,19 @@ function initRequests(
 
 type RequestLists = readonly (ResourceList | undefined)[];
 
-/**
- * Returns the request lists that apply to a container: the one in its spec and, during an in-place resize, the actual
- * and allocated requests in its status.
- */
-function requestListsOf({ name, resources }: Container, { status }: Pod): RequestLists {
-  const own = status && statusesByName(status).get(name);
-  if (!own?.resources) return [resources?.requests];
-  const held = [own.resources.requests, own.allocatedResources];
+function requestListsOf({ name, resources }: Container, pod: Pod): RequestLists {
+  return duringResize(resources?.requests, pod.status && statusesByName(pod.status).get(name), pod);
+}
+
+/** The size that the kubelet reports for a container, or for a whole pod. */
+export type ReportedSize = Pick<ContainerStatus, 'resources' | 'allocatedResources'>;
+
+/** Returns the requests of a spec and, during an in-place resize, the actual and allocated ones of its status. */
+function duringResize(wanted: ResourceList | undefined, size: ReportedSize | undefined, { status }: Pod): RequestLists {
+  if (!size?.resources) return [wanted];
+  const held = [size.resources.requests, size.allocatedResources];
   // Ignore the requests in the spec if the resize is infeasible, because the node will never grant them.
-  return status?.conditions?.some(isInfeasibleResize) === true ? held : [resources?.requests, ...held];
+  return status?.conditions?.some(isInfeasibleResize) === true ? held : [wanted, ...held];
 }
 
 const statusesByName = memoizedWeakly(
@@ -166,7 +171,7 @@ export const isInfeasibleResize = ({
   readonly reason?: string | undefined;
 }): boolean => type === 'PodResizePending' && reason === 'Infeasible';
 
-function containerRequests(lists: RequestLists, assumed: Requests): Requests {
+function largestRequests(lists: RequestLists, assumed: Requests): Requests {
   const requests = new Map<string, number>();
   for (const list of lists) for (const [resource, amount] of amountsOf(list)) raiseTo(requests, resource, amount);
   for (const [resource, amount] of assumed) if (!requests.has(resource)) requests.set(resource, amount);
