@@ -45,7 +45,7 @@ for (const grpcEngine of ['builtin', 'grpc-js'] as const) {
       async (t) => {
         [refusal, grpcCalls] = [code, 0];
         const { port } = server.address() as AddressInfo;
-        const client = createApiClient({ transport: 'auto', grpcEngine, server: `http://127.0.0.1:${port}` });
+        const client = createApiClient({ grpcEngine, server: `http://127.0.0.1:${port}` });
         t.teardown(() => client.close());
         const resource = client.withBatchedWrites().resource(endpointSlices);
         t.strictSame((await resource.list()).items, [slice]);

@@ -147,8 +147,9 @@ export interface ApiClientOptions extends RestOnlyOptions {
   /**
    * The protocol to use. `auto` uses gRPC, and falls back to REST if the server turns out to be kube-apiserver. It also
    * uses REST for a URL with a path, for a plugin that issues certificates, and with any of the `RestOnlyOptions`.
+   * Default: `auto`.
    */
-  readonly transport: 'auto' | 'grpc' | 'rest';
+  readonly transport?: 'auto' | 'grpc' | 'rest' | undefined;
   /**
    * The gRPC implementation of the `grpc` transport: `@grpc/grpc-js`, or Flotilla's own, which loads faster and uses
    * less CPU. Default: `grpc-js`.

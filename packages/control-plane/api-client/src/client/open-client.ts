@@ -39,7 +39,7 @@ export function createRenewableClient(options: ApiClientOptions): RenewableClien
 }
 
 function transportOf(options: ApiClientOptions): Transport {
-  const { transport, grpcEngine: engine = 'grpc-js', token } = options;
+  const { transport = 'auto', grpcEngine: engine = 'grpc-js', token } = options;
   const { url, tls, metadata, timeoutMs, openRest } = checkOptions(options);
   const restOnly = findRestOnlyFeature(url, options);
   if (restOnly !== undefined && transport === 'grpc')
