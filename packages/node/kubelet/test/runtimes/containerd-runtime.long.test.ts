@@ -2,6 +2,7 @@
  * Tests the containerd runtime against a real containerd: the runtime compliance suite, and a kubelet that runs pods on
  * it.
  */
+import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -365,6 +366,43 @@ t.test(
     test.same(readdirSync(place('moved')), ['word']);
   },
 );
+
+t.test('on containerd, an image volume is read-only, and outlives its image', withContainerd, async (test) => {
+  const runtime = await compliance.open();
+  test.teardown(() => runtime.close());
+  const bench = createBench(compliance, runtime);
+  const sandbox = await bench.runPod();
+  const ctr = (...args: string[]): string =>
+    execFileSync('ctr', ['-a', join(containerd.directory, 'containerd.sock'), '-n', 'k8s.io', ...args]).toString();
+  const name = await containerd.importImageOf('77');
+  const { id: image } = await until(
+    async () => (await runtime.node.images?.imageStatus({ image: { image: name } }))?.image,
+  );
+  const mountOf = (path: string, image_sub_path: string) => ({
+    container_path: path,
+    host_path: '',
+    readonly: true,
+    image: { image },
+    image_sub_path,
+  });
+  for (const path of ['missing', 'etc/passwd', '..'])
+    await test.rejects(bench.create(sandbox, 'true', { mounts: [mountOf('/part', path)] }), /has no directory/);
+  const id = await bench.create(sandbox, 'sleep 3600', { mounts: [mountOf('/whole', ''), mountOf('/part', 'etc')] });
+  await bench.runtime.startContainer({ container_id: id });
+  test.same(readdirSync(containerd.subPathDirectory), [], 'nothing stays mounted on the host');
+
+  const collectGarbage = (): string => ctr('leases', 'delete', '--sync', ctr('leases', 'create').trim());
+  const countVolumes = (): number => ctr('snapshots', 'list').split(containerd.subPathDirectory).length - 1;
+  await runtime.node.images?.removeImage({ image: { image } });
+  collectGarbage();
+  const cmd = sh('cut -d: -f1 /whole/etc/passwd /part/passwd; touch /whole/new 2>&1');
+  const { stdout } = await bench.runtime.execSync({ container_id: id, cmd, timeout: 60 });
+  test.match(Buffer.from(stdout).toString(), /^web\nweb\n.*Read-only file system/);
+  test.equal(countVolumes(), 2);
+  await bench.runtime.removeContainer({ container_id: id });
+  collectGarbage();
+  test.equal(countVolumes(), 0, 'the layers go with the container');
+});
 
 t.test(
   'the containerd runtime can stop a pod whose CNI cache file was emptied by a power loss',

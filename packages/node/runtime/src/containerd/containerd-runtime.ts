@@ -69,7 +69,7 @@ const noUserNamespaces =
  */
 export async function startContainerdRuntime(options: ContainerdRuntimeOptions): Promise<NodeRuntime> {
   const { endpoint, podCidr, podMaxPids = defaultPodMaxPids, clock, logger } = options;
-  const pins = await openSubPathPins(options.subPathDirectory, logger);
+  const pins = await openSubPathPins(options.subPathDirectory, options);
   const client = openCriClient(endpoint);
   const notices = createNoticeQueue();
   const { registries = readRegistrySettings() } = options;
@@ -130,6 +130,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     // runs as root.
     fileOwners: fileOwners(),
     isMachine: true,
+    mountsImages: true,
     podLimits: limitableResources(podControllers()),
     injectsCdiDevices,
     userNamespaceProblem: () => (hasUserNamespaces ? undefined : noUserNamespaces),

@@ -184,11 +184,11 @@ function createContainerLifecycle(context: Context): ContainerLifecycle {
       mkdirSync(dirname(join(sandbox_config.log_directory, config.log_path)), { recursive: true });
       const place = { sandbox: sandbox_config, seccompDirectory, userFrom: await imageForUser(config) };
       const gated = await withStartGate(config, context);
-      const id = await pins.createWith(config.mounts, async (mounts) => {
+      const id = await pins.createWith(config.mounts, async (mounts, labels) => {
         await fillVolumes(endpoint, { ...config, mounts });
         const request = {
           pod_sandbox_id,
-          config: containerConfigToWire({ ...gated, mounts }, place),
+          config: containerConfigToWire({ ...gated, mounts, labels: { ...gated.labels, ...labels } }, place),
           sandbox_config: sandboxConfigToWire(sandbox_config, cgroups),
         };
         return (await withRuntimeErrors(runtime.CreateContainer(request), 'INVALID_CONTAINER')).container_id;

@@ -3,6 +3,7 @@
  * starts. Before that, another container of the pod could replace the `subPath` with a symlink and so redirect the
  * mount to host files (CVE-2017-1002101). The `subPath` is therefore opened, verified, and bind-mounted at a *pin*: a
  * path that no container can change. containerd is given the pin, which is needed only until the container has started.
+ * An image volume is mounted at a pin too.
  */
 import { randomUUID } from 'node:crypto';
 import { constants } from 'node:fs';
@@ -12,15 +13,19 @@ import { type Logger, OperatingError, errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { Mount } from '@flotilla/cri';
 import { toolEnvironment } from '@flotilla/linux';
+import { mountImageVolume, releaseSnapshots, snapshotLabels } from './image-volumes.ts';
 
 export interface SubPathPins {
   /**
    * Bind-mounts each `subPath` at a safe path (its pin), and calls `create` with mounts that refer to those paths.
    * Errors from `create` are rethrown.
-   * @param create creates the container and returns its ID
+   * @param create creates the container with these further labels, and returns its ID
    * @throws OperatingError `INVALID_CONTAINER` if a `subPath` cannot be pinned
    */
-  createWith(mounts: readonly Mount[], create: (pinned: readonly Mount[]) => Promise<string>): Promise<string>;
+  createWith(
+    mounts: readonly Mount[],
+    create: (pinned: readonly Mount[], labels: Readonly<Record<string, string>>) => Promise<string>,
+  ): Promise<string>;
   /** Removes the temporary `subPath` bind mounts of a container that has started or will never start. */
   release(containerId: string): Promise<void>;
 }
@@ -32,7 +37,10 @@ const pathOnly = 0o10000000;
  * Prepares the directory for `subPath` bind mounts (pins), and removes any pins that a killed kubelet left there.
  * @param directory a directory whose mounts are visible to containerd
  */
-export async function openSubPathPins(directory: string, logger: Logger): Promise<SubPathPins> {
+export async function openSubPathPins(
+  directory: string,
+  { endpoint, logger }: { readonly endpoint: string; readonly logger: Logger },
+): Promise<SubPathPins> {
   // A failed unmount is only logged, because a leftover bind mount is harmless and the next kubelet process tries
   // again.
   const unpinAll = async (pins: readonly string[]): Promise<void> => {
@@ -48,19 +56,36 @@ export async function openSubPathPins(directory: string, logger: Logger): Promis
   return {
     async createWith(mounts, create) {
       const pins: string[] = [];
+      const imageRoots: string[] = [];
+      const pinImage = async (mount: Pick<Mount, 'image' | 'image_sub_path'>): Promise<string> => {
+        const root = join(directory, randomUUID());
+        await mkdir(root);
+        for (const list of [pins, imageRoots]) list.push(root);
+        return await mountImageVolume(endpoint, mount, root);
+      };
       try {
         const pinned: Mount[] = [];
-        for (const { is_sub_path: isSubPath = false, ...mount } of mounts) {
+        for (const { is_sub_path: isSubPath = false, image, image_sub_path, ...mount } of mounts) {
+          if (image) {
+            pinned.push({
+              ...mount,
+              host_path: await pinImage({ image, image_sub_path: image_sub_path ?? '' }),
+              readonly: true,
+            });
+            continue;
+          }
           const path = isSubPath ? join(directory, randomUUID()) : mount.host_path;
           if (isSubPath) await pin(mount, path, pins);
           pinned.push({ ...mount, host_path: path });
         }
-        const id = await create(pinned);
+        const id = await create(pinned, snapshotLabels(imageRoots));
         if (pins.length > 0) pinsOf.set(id, pins);
         return id;
       } catch (error) {
         await unpinAll(pins);
         throw error;
+      } finally {
+        await releaseSnapshots(endpoint, imageRoots);
       }
     },
     async release(containerId) {

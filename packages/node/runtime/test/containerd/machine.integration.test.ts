@@ -232,6 +232,30 @@ t.test(
 );
 
 t.test(
+  'on containerd, an image volume is a directory of the image, and never one of the host',
+  privately,
+  async (t) => {
+    const image = directoryWith(t, { 'site/index': 'hello' });
+    for (const [name, target] of Object.entries({ inside: 'site', absolute: '/etc', up: '..' }))
+      symlinkSync(target, join(image, name));
+    replaceProgram(t, 'ctr', `[ "$2" != mount ] || mount --bind ${image} "$6"`);
+    const server = await startCriServer(t);
+    const node = await server.open();
+    const createWith = (image_sub_path: string) =>
+      create(node, server, [
+        { container_path: '/v', host_path: '', readonly: true, image: { image: 'a' }, image_sub_path },
+      ]);
+    for (const path of ['absolute', 'up', 'missing', 'site/index'])
+      await t.rejects(createWith(path), { message: `the image of a volume has no directory ${path}` });
+    const created = await createWith('inside');
+    const { config } = server.requests('CreateContainer').at(-1) as { config: { mounts: Mount[] } };
+    t.same(readFiles(config.mounts[0]?.host_path ?? ''), { index: 'hello' });
+    t.equal(node.mountsImages, true);
+    await node.containers.removeContainer(created);
+  },
+);
+
+t.test(
   'on containerd, an empty volume whose mount sets fills_from_image is populated with the files that the image has at the mount path',
   privately,
   async (t) => {
