@@ -9,6 +9,7 @@ import {
   deepEqual,
   encodeProtobuf,
   encodeWatchFrame,
+  fromKubeApiserver,
   hasProtobuf,
   kinds,
   protobufMaxFields,
@@ -216,3 +217,17 @@ void t.test(
     t.end();
   },
 );
+
+void t.test('the kinds that kube-apiserver stores in a beta version are read as v1', (t) => {
+  const stored = [
+    ['certificates.k8s.io/v1beta1', 'ClusterTrustBundle'],
+    ['certificates.k8s.io/v1beta1', 'PodCertificateRequest'],
+    ['storagemigration.k8s.io/v1beta1', 'StorageVersionMigration'],
+    ['resource.k8s.io/v1beta2', 'DeviceTaintRule'],
+  ] as const;
+  for (const [apiVersion, kind] of stored) {
+    const object = fromKubeApiserver(body(kind, field(1, field(1, 'a')), apiVersion));
+    t.match(object, { apiVersion: /\/v1$/, kind, metadata: { name: 'a' } });
+  }
+  t.end();
+});

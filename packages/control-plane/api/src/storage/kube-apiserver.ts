@@ -4,6 +4,7 @@
  * read.
  */
 import { isRecord, parseExactJson } from '@flotilla/base';
+import { getOwnEntry } from '../object-rules.ts';
 import { builtinKinds } from '../kinds/index.ts';
 import type { KubeObject } from '../object.ts';
 import { decodeProtobuf, magic } from '../protobuf/decode.ts';
@@ -18,13 +19,17 @@ const likeV1: ReadonlySet<string> = new Set([
   'flowcontrol.apiserver.k8s.io/v1beta3',
   'resource.k8s.io/v1beta2',
   'storage.k8s.io/v1beta1',
+  'storagemigration.k8s.io/v1beta1',
 ]);
 
-/** The kinds of `networking.k8s.io/v1beta1` that can be read as `v1`. Ingress is excluded because its fields differ. */
-const networkingLikeV1: ReadonlySet<string> = new Set(['IPAddress', 'ServiceCIDR']);
+/** The kinds that can be read as `v1` in the beta versions whose other kinds, such as Ingress, have different fields. */
+const kindsLikeV1: Readonly<Record<string, readonly string[]>> = {
+  'certificates.k8s.io/v1beta1': ['ClusterTrustBundle', 'PodCertificateRequest'],
+  'networking.k8s.io/v1beta1': ['IPAddress', 'ServiceCIDR'],
+};
 
 function servedVersion(apiVersion: string, kind: string): string {
-  const isLikeV1 = apiVersion === 'networking.k8s.io/v1beta1' ? networkingLikeV1.has(kind) : likeV1.has(apiVersion);
+  const isLikeV1 = likeV1.has(apiVersion) || getOwnEntry(kindsLikeV1, apiVersion)?.includes(kind) === true;
   return isLikeV1 ? apiVersion.replace(/beta\d$/u, '') : apiVersion;
 }
 

@@ -1,4 +1,4 @@
-/** Tests that writes drop the fields of a pod spec whose feature gate is off, as kube-apiserver 1.34 does. */
+/** Tests that writes drop the fields of a pod spec whose feature gate is off, as kube-apiserver does. */
 import t from 'tap';
 import { fromKubeApiserver } from '@flotilla/api';
 import { created, kindOf, objectOf, write } from '../support/writes.ts';
