@@ -103,11 +103,6 @@ export interface Strategy<T extends KubeObject = KubeObject> {
    */
   readonly statusKeeps?: readonly (readonly string[])[];
   /**
-   * Whether the writer of a status update becomes the field manager of `spec` fields that it tries to change, even
-   * though those changes are discarded.
-   */
-  readonly statusOwnsSpec?: boolean;
-  /**
    * Paths of fields, in addition to `status`, that an update of the main resource cannot change. The writer does not
    * become their field manager.
    */

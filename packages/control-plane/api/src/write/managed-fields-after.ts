@@ -29,7 +29,6 @@ export function fieldsResetByEndpoint({ target, subresource }: WriteRequest): re
   const hasStatus = subresources.some(({ name }) => name === 'status');
   if (!hasStatus) return strategy.updateKeeps ?? [];
   if (subresource !== 'status') return [['status'], ...(strategy.updateKeeps ?? [])];
-  if (strategy.statusOwnsSpec) return [];
   return [['spec'], ...(target.kind.conversion ? [['metadata']] : (strategy.statusKeeps ?? []))];
 }
 

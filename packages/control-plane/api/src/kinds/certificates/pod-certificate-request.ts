@@ -109,5 +109,5 @@ export const podCertificateRequests = defineKind<PodCertificateRequest>({
   validate: validateRequest,
   validateUpdate: (object, old) => checkImmutable('spec', object.spec, old.spec),
   validateStatusUpdate: podCertificateStatusErrors,
-  strategy: { allowUnconditionalUpdate: false, prepareForStatusUpdate: withResetMetadata },
+  strategy: { allowUnconditionalUpdate: false, statusKeeps: [['metadata']], prepareForStatusUpdate: withResetMetadata },
 });

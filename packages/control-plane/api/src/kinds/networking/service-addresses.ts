@@ -107,5 +107,5 @@ export const serviceCidrs = defineKind<ServiceCIDR>({
   ],
   validate: rangesErrors,
   validateUpdate: rangeChangeErrors,
-  strategy: { statusOwnsSpec: true, prepareForStatusUpdate: withResetMetadata },
+  strategy: { statusKeeps: [['metadata']], prepareForStatusUpdate: withResetMetadata },
 });

@@ -63,6 +63,7 @@ export const deviceTaintRules = defineKind<DeviceTaintRule>({
       const { effect, timeAdded } = rule.spec.taint;
       return effect !== old.effect && timeAdded === old.timeAdded ? withTimeAdded(rule, now) : rule;
     },
+    statusKeeps: [['metadata']],
     prepareForStatusUpdate: withResetMetadata,
   },
 });

@@ -51,6 +51,7 @@ export const resourceClaims = defineKind<v1.ResourceClaim>({
   validateUpdate: (object, old) => changeErrors('spec', object.spec, old.spec),
   validateStatusUpdate: claimStatusErrors,
   strategy: {
+    statusKeeps: [['metadata']],
     prepareForStatusUpdate: (object, old) => withResetMetadata(preparedStatus(object, old), old),
     deleteAnswer: 'object',
   },

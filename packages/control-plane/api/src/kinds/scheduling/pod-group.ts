@@ -53,5 +53,5 @@ export const podGroups = defineKind<PodGroup>({
     ...groupUpdateErrors(spec, old.spec, 'spec'),
   ],
   validateStatusUpdate: ({ status }) => validateConditions(status?.conditions, 'status.conditions'),
-  strategy: { allowUnconditionalUpdate: false, prepareForStatusUpdate: withResetMetadata },
+  strategy: { allowUnconditionalUpdate: false, statusKeeps: [['metadata']], prepareForStatusUpdate: withResetMetadata },
 });

@@ -72,5 +72,5 @@ export const storageVersionMigrations = defineKind<StorageVersionMigration>({
   validate: resourceErrors,
   validateUpdate: (object, old) => [...resourceErrors(object), ...checkImmutable('spec', object.spec, old.spec)],
   validateStatusUpdate,
-  strategy: { allowUnconditionalUpdate: false, prepareForStatusUpdate: withResetMetadata },
+  strategy: { allowUnconditionalUpdate: false, statusKeeps: [['metadata']], prepareForStatusUpdate: withResetMetadata },
 });
