@@ -4,6 +4,7 @@
 import { fullSizeOnly, seed } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { controlPlaneMissing } from '../../support/control-plane/control-plane.ts';
+import { skipWithout } from '../../support/programs.ts';
 import { missingTools } from '../../support/tools.ts';
 import { type Origin, createTally, readPatterns } from '../accepted.ts';
 import { cases, witnesses } from './cases.ts';
@@ -27,7 +28,7 @@ function shrinkDifference({ lifeCycle, node, differences }: Verdict, comparison:
 
 t.test(
   "pods have the same life cycles under Flotilla's kubelet as under the real one",
-  { skip: controlPlaneMissing() || missingTools('cc', 'containerd') },
+  { skip: controlPlaneMissing() || missingTools('cc', 'containerd') || skipWithout('upstream') },
   async (t) => {
     const testbed = await startTestbed(t);
     const oracle = openOracle(testbed, process.env['ORACLE_CACHE'] ?? testbed.directory);

@@ -125,6 +125,11 @@ interface Findings {
   readonly sandboxReady: boolean;
 }
 
+function lackOfSandbox({ view }: PodStatusInput): Verdict {
+  const message = view.sandboxes.length === 0 ? 'no pod sandbox exists' : 'pod sandbox is not ready';
+  return { holds: false, reason: 'PodSandboxNotReady', message };
+}
+
 interface Verdict {
   readonly holds: boolean;
   readonly reason?: string;
@@ -137,7 +142,7 @@ function conditionsOf(input: PodStatusInput, findings: Findings): PodCondition[]
   const { pod, nowMs, failure } = input;
   const containersReady = containersReadyOf(findings, pod);
   const verdicts: readonly (readonly [string, Verdict])[] = [
-    ['PodReadyToStartContainers', { holds: findings.sandboxReady }],
+    ['PodReadyToStartContainers', findings.sandboxReady ? holds : lackOfSandbox(input)],
     ['Initialized', initializedOf(findings, pod)],
     ['Ready', containersReady.holds ? gatesOf(pod) : containersReady],
     ['ContainersReady', containersReady],

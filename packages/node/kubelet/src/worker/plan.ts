@@ -75,7 +75,7 @@ function planRound(input: PlanInput): PodPlan {
   const draft: Draft = { starts: [], stops: [], waits: new Map() };
   if (sandbox) draft.starts.push(...ephemeralStarts(input));
   const initialized = planInit(input, { sandboxId: sandbox?.id, draft });
-  if (initialized && !awaitsLastSidecar(input)) {
+  if (initialized) {
     for (const container of pod.spec.containers) {
       if (!isDone(container, input)) planContainer(container, input, { sandboxId: sandbox?.id, draft });
     }
@@ -161,20 +161,6 @@ function planInit(input: PlanInput, context: PlanContext): boolean {
 function hasStarted({ name }: Container, input: PlanInput): boolean {
   const [latest] = containerAttempts(input.view, name);
   return latest?.state === 'CONTAINER_RUNNING' && input.healthOf(latest.id).started;
-}
-
-/**
- * Returns true if all regular containers have exited by themselves, and the last init container is a sidecar that is
- * down too. Kubernetes then restarts them only after that sidecar has started, as at the pod's start.
- */
-function awaitsLastSidecar(input: PlanInput): boolean {
-  const { pod, view, isReplaced } = input;
-  const last = pod.spec.initContainers?.at(-1);
-  if (!last || !isSidecar(last) || hasStarted(last, input)) return false;
-  return pod.spec.containers.every(({ name }) => {
-    const [latest] = containerAttempts(view, name);
-    return latest?.state === 'CONTAINER_EXITED' && isReplaced?.(latest.id) !== true;
-  });
 }
 
 function planContainer(container: Container, input: PlanInput, { sandboxId, draft }: PlanContext): void {

@@ -167,7 +167,7 @@ t.test(
   },
 );
 
-t.test('planPod restarts a regular container only while another one runs or the last sidecar has started', (t) => {
+t.test('planPod restarts a regular container even while its sidecar is down', (t) => {
   const initContainers: Container[] = [{ name: 'side', image: 'none', restartPolicy: 'Always' }];
   const containers: Container[] = ['main', 'other'].map((name) => ({ name, image: 'none' }));
   const of = pod({ initContainers, containers });
@@ -176,9 +176,8 @@ t.test('planPod restarts a regular container only while another one runs or the 
     container('main', exited(1)),
     container('other', exited(1)),
   ];
-  t.same(started(plan(of, view(side, main, other))), ['side 1']);
-  t.same(started(plan(of, view(container('side'), main, other), { started: false })), []);
-  t.same(started(plan(of, view(container('side'), main, other))), ['main 1', 'other 1']);
+  t.same(started(plan(of, view(side, main, other))), ['side 1', 'main 1', 'other 1']);
+  t.same(started(plan(of, view(container('side'), main, other), { started: false })), ['main 1', 'other 1']);
   t.same(started(plan(of, view(side, main, container('other')))), ['side 1', 'main 1']);
   t.end();
 });

@@ -203,7 +203,11 @@ t.test('a pod whose container has exited reports a restart or its end', (t) => {
     ],
     [
       { input: { view: nothing }, status: { podIPs: [{ ip: '10.0.0.5' }], containerStatuses: [lost] } },
-      { podIP: '10.0.0.5', main: { ...lost, ready: false }, PodReadyToStartContainers: { status: 'False' } },
+      {
+        podIP: '10.0.0.5',
+        main: { ...lost, ready: false },
+        PodReadyToStartContainers: { status: 'False', reason: 'PodSandboxNotReady' },
+      },
       'an exit that the runtime has lost is kept',
     ],
   ]);
