@@ -514,7 +514,7 @@ t.test('a plan does not repeat what a pod has already done', (t) => {
     [[{ ...init, ...two }, running()], ['second 0'], "the runtime has lost an init container's record"],
     [
       [{ initContainers: [sidecar] }, exited('sidecar', 1), exited('main', 1)],
-      ['sidecar 1'],
+      ['sidecar 1', 'main 1'],
       'a sidecar restarts first',
     ],
     [[init, running('init', { sandboxId: 'old' })], ['init 1'], 'an init container of an old sandbox'],
