@@ -83,10 +83,6 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'differential/compose/compose.long.test.ts': [
         'Compose projects have the same histories on Flotilla as on Docker',
       ],
-      'differential/life-cycles/life-cycles.long.test.ts': [
-        'each accepted difference between the kubelets still exists',
-        'both kubelets agree on random life cycles',
-      ],
       'e2e/machines/addresses.long.test.ts': [
         'the virtual IP address moves when the Flotilla processes of its holder are killed',
         'the virtual IP address moves when only the control-plane process of its holder is frozen with SIGSTOP',
@@ -388,6 +384,9 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'conformance/h2spec.test.ts': ["Flotilla's HTTP/2 server passes all h2spec tests"],
       'differential/histories/histories.long.test.ts': [
         "Flotilla's control plane reaches the same state as that of Kubernetes after the same steps",
+      ],
+      'differential/life-cycles/life-cycles.long.test.ts': [
+        "pods have the same life cycles under Flotilla's kubelet as under the real one",
       ],
       'differential/requests/requests.long.test.ts': [
         'the API server accepts and rejects the same requests as kube-apiserver, and returns the same objects and managedFields',
