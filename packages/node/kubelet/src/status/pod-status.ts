@@ -175,7 +175,7 @@ function allRestartingOf({ pod, view, terminating }: PodStatusInput, { phase }: 
 function initializedOf({ phase, init, main }: Findings, pod: Pod): Verdict {
   const sidecars = new Set((pod.spec.initContainers ?? []).filter(isSidecar).map(({ name }) => name));
   if (phase === 'Succeeded') return { holds: true, reason: 'PodCompleted' };
-  if (mayRestartAll(pod) && findCondition(pod, 'Initialized')?.status === 'True') return holds;
+  if (findCondition(pod, 'Initialized')?.status === 'True') return holds;
   // As in Kubernetes, a regular container proves that the pod is initialized only while it is not waiting.
   if (main.some(({ state }) => state?.running || state?.terminated)) return holds;
   const missing = init.filter(({ name, state, started }) =>

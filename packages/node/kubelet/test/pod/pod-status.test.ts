@@ -115,12 +115,15 @@ t.test('a finished pod stays Initialized although its sidecar has exited', (t) =
   t.end();
 });
 
-t.test('a pod is no longer Initialized if its sidecar has exited while its container waits for a restart', (t) => {
+t.test('a pod that was Initialized stays so, even if its sidecar has exited and its container waits', (t) => {
   const waitingOf = (name: string) => (name === 'main' ? { reason: 'ErrImageNeverPull' } : undefined);
   t.hasStrict(conditionOf('Initialized', statusOf({ sidecar: 143, main: 137 }, { terminating, waitingOf })), {
     status: 'False',
     message: 'containers with incomplete status: [sidecar]',
   });
+  const old = { conditions: [{ type: 'Initialized', status: 'True' }] };
+  const status = statusOf({ sidecar: 143, main: 137 }, { terminating, waitingOf }, old);
+  t.hasStrict(conditionOf('Initialized', status), { status: 'True' });
   t.end();
 });
 
