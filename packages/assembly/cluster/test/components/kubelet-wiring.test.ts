@@ -54,7 +54,13 @@ void t.test("a kubelet's flags reach its server, volumes, DNS settings and Lease
     anonymousAuth: false,
     report: 'report',
   };
-  hasFields(t, options('kubelet'), { nodeName: 'host', server, leaseThreadAccess: 'access', imageServers: undefined });
+  const serverOptions = (): object => {
+    const { flags, ...rest } = (options('kubelet') as { server: { flags: object } }).server;
+    t.match(flags, { kubeconfig: 'k' }, 'the flags for /flagz');
+    return rest;
+  };
+  t.strictSame(serverOptions(), server);
+  hasFields(t, options('kubelet'), { nodeName: 'host', leaseThreadAccess: 'access', imageServers: undefined });
   hasFields(t, options('kubelet'), {
     podRoutes: undefined,
     volumeDirectory: undefined,
@@ -66,8 +72,8 @@ void t.test("a kubelet's flags reach its server, volumes, DNS settings and Lease
     --node-lease-thread=false --allowed-unsafe-sysctls=net.* --cluster-dns=10.0.0.10 --cluster-domain=test
     --kubeconfig=k --image-servers=servers --registries=mirrors --allow-localhost-registries --root-dir=root
     --enable-system-log-handler=false --project-paths-file=projects`);
+  t.strictSame(serverOptions(), { ...server, servesNodeLogs: false });
   hasFields(t, options('kubelet'), {
-    server: { ...server, servesNodeLogs: false },
     dataDirectory: 'root',
     logDirectory: 'log',
     runtimeAdvice: 'advice',
