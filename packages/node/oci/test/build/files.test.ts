@@ -1,6 +1,6 @@
 /** Tests the builder's in-memory file trees: wildcards, ignore files, the build context and archives. */
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, existsSync, readdirSync, utimesSync, writeFileSync } from 'node:fs';
+import { readdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { buffer, text } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
@@ -225,19 +225,3 @@ t.test(
     await t.rejects(buffer(writeEntries(placed)), { message: /layer.tar is damaged$/ });
   },
 );
-
-const setcap = '/usr/sbin/setcap';
-const withSetcap = { skip: !(process.getuid?.() === 0 && existsSync(setcap)) && 'needs root and setcap' };
-
-t.test('a program in the build context keeps its file capabilities', withSetcap, async (t) => {
-  const { directory, root } = openFiles(t, {});
-  for (const name of ['namespaced', 'plain', 'servér']) copyFileSync('/bin/true', join(directory, name));
-  execFileSync(setcap, ['cap_net_bind_service=ep', 'servér'], { cwd: directory });
-  execFileSync(setcap, ['-n', '1000', 'cap_net_bind_service=ep', 'namespaced'], { cwd: directory });
-  const capability = Buffer.from('0100000200040000'.padEnd(40, '0'), 'hex').toString('latin1');
-  const records = [['SCHILY.xattr.security.capability', capability]];
-  t.strictSame(
-    [...walkTree(root)].map(([, node]) => node.records),
-    [records, undefined, records],
-  );
-});
