@@ -15,7 +15,7 @@ import { load } from './load.ts';
 import { type Result, medianOfFigure, formatRowReport, resultsFile } from './report.ts';
 import { burst, large, rollout } from './rollouts.ts';
 import { type Row, type Sample, secondsSince } from './row.ts';
-import { scheduler, schedulerFamilies, schedulerWithApiServer } from './scheduler.ts';
+import { scheduler, schedulerFamilies, schedulerQueue, schedulerWithApiServer } from './scheduler.ts';
 import { webhook } from './webhook.ts';
 
 const rows: Readonly<Record<string, Row>> = {
@@ -24,6 +24,7 @@ const rows: Readonly<Record<string, Row>> = {
   webhook,
   scheduler,
   'scheduler-families': schedulerFamilies,
+  'scheduler-queue': schedulerQueue,
   'scheduler-and-apiserver': schedulerWithApiServer,
   large,
   burst,

@@ -13,14 +13,6 @@ const classic = ['SchedulingBasic', 'TopologySpreading', 'SchedulingPodAffinity'
 const further = [
   'SchedulingCSIPVs',
   'Unschedulable',
-  'SchedulingWhileGated',
-  'SchedulingGatedPodsWithPodAffinityImpactForThroughput',
-  'EventHandlingPodDelete',
-  'EventHandlingPodUpdate',
-  'EventHandlingPodAdd',
-  'EventHandlingNodeAdd',
-  'EventHandlingNodeUpdate',
-  'PreemptionBasic',
   'HostPortConflict',
   'SchedulingWithResourceClaimTemplate',
   'DeviceTaintToleration',
@@ -32,6 +24,17 @@ const further = [
   'BasicScheduling',
   'TopologyAwareScheduling',
   'GangPreemptionBasic',
+];
+/** The families in which pods wait in the queue: for a gate, an event or their victims. */
+const waiting = [
+  'SchedulingWhileGated',
+  'SchedulingGatedPodsWithPodAffinityImpactForThroughput',
+  'EventHandlingPodDelete',
+  'EventHandlingPodUpdate',
+  'EventHandlingPodAdd',
+  'EventHandlingNodeAdd',
+  'EventHandlingNodeUpdate',
+  'PreemptionBasic',
 ];
 const wanted = process.env['WORKLOADS']?.split(/[\s,]+/u);
 
@@ -67,12 +70,15 @@ export const scheduler: Row = {
   run: (turn) => runWorkloads(turn, 'flotilla', classic),
 };
 
-export const schedulerFamilies: Row = {
+const familiesRow = (names: readonly string[]): Row => ({
   runs: 1,
   peer: 'kube-scheduler on our API server',
-  quantities: buildQuantities(further, { goal: atLeast(2, 'ratio') }),
-  run: (turn) => runWorkloads(turn, 'flotilla', further),
-};
+  quantities: buildQuantities(names, { goal: atLeast(2, 'ratio') }),
+  run: (turn) => runWorkloads(turn, 'flotilla', names),
+});
+
+export const schedulerFamilies = familiesRow(further);
+export const schedulerQueue = familiesRow(waiting);
 
 export const schedulerWithApiServer: Row = {
   runs: 1,
