@@ -131,6 +131,14 @@ void t.test('encodeProtobuf copies text of any length, with any escapes, from co
   t.end();
 });
 
+void t.test('encodeProtobuf writes a zero for a value of the wrong type, as another program may have stored', (t) => {
+  const metadata = { name: 1, generation: -1.5, creationTimestamp: 'never', labels: [] };
+  t.same(decodeProtobuf(encodeProtobuf({ apiVersion: 'v1', kind: 'Pod', ...{ metadata } }))['metadata'], {
+    creationTimestamp: '1970-01-01T00:00:00Z',
+  });
+  t.end();
+});
+
 void t.test('encodeProtobuf throws for truncated JSON instead of reading past its end', (t) => {
   const object = { apiVersion: 'v1', kind: 'ConfigMap', unknown: [{}], data: { a: 'x'.repeat(200) }, immutable: true };
   const json = Buffer.from(JSON.stringify(object));

@@ -2,7 +2,7 @@
  * Protobuf readers and writers for leaf values, such as strings, numbers, times and quantities. Some types that are a
  * single value in JSON are small messages in protobuf.
  */
-import { durationMs, errorMessageOf as textOf, isJsonNumber } from '@flotilla/base';
+import { durationMs, errorMessageOf as textOf } from '@flotilla/base';
 import { parseJson } from '../schema/parse-json.ts';
 import type { ScalarType } from '../schema/schema.ts';
 import { goJson } from './go-json.ts';
@@ -28,7 +28,7 @@ const { varint, fixed64, bytes } = wireTypes;
 
 function writeNumber(writer: WireWriter, json: JsonScanner): void {
   const value = json.value();
-  writer.varint(isJsonNumber(value) ? value : 0);
+  writer.varint(typeof value === 'bigint' || Number.isInteger(value) ? (value as number | bigint) : 0);
 }
 
 function writeNumberField(writer: WireWriter, number: number, value: number | bigint): void {
@@ -78,7 +78,7 @@ function readTime(reader: WireReader, { fractionDigits }: { readonly fractionDig
 
 function writeTime(writer: WireWriter, json: JsonScanner): void {
   const text = String(json.value());
-  writeNumberField(writer, 1, Math.floor(Date.parse(text) / 1_000));
+  writeNumberField(writer, 1, Math.floor(Date.parse(text) / 1_000) || 0);
   const fraction = /\.(\d{1,6})/.exec(text)?.[1];
   if (fraction !== undefined) writeNumberField(writer, 2, Number(fraction.padEnd(9, '0')));
 }
