@@ -133,7 +133,8 @@ void t.test('encodeProtobuf copies text of any length, with any escapes, from co
 
 void t.test('encodeProtobuf writes a zero for a value of the wrong type, as another program may have stored', (t) => {
   const metadata = { name: 1, generation: -1.5, creationTimestamp: 'never', labels: [] };
-  t.same(decodeProtobuf(encodeProtobuf({ apiVersion: 'v1', kind: 'Pod', ...{ metadata } }))['metadata'], {
+  const pod = { apiVersion: 'v1', kind: 'Pod', metadata };
+  t.same(decodeProtobuf(encodeProtobuf(pod))['metadata'], {
     creationTimestamp: '1970-01-01T00:00:00Z',
   });
   t.end();
