@@ -59,6 +59,11 @@ export interface PodReportsOptions {
  */
 const writesMax = 16;
 /**
+ * While more reports than this are queued, those that only reword a pod's condition are written one at a time. The
+ * cluster is then changing fast, and most of them are replaced or withdrawn before their turn.
+ */
+const backlogMin = 64;
+/**
  * The maximum number of pods for which the response to the last status write is kept. The response is used until the
  * informer cache catches up.
  */
@@ -71,6 +76,9 @@ const messageMaxLength = 16_000;
 
 type Uid = string | undefined;
 
+const onlyRewords = ({ status }: Pod, { promisedNode }: UnschedulableReport): boolean =>
+  promisedNode === undefined && status?.conditions?.some(({ type }) => type === 'PodScheduled') === true;
+
 export function createPodReports(options: PodReportsOptions): PodReports {
   const { recorder, signal } = options;
   const write = rejectionWriter(options);
@@ -81,7 +89,8 @@ export function createPodReports(options: PodReportsOptions): PodReports {
   const writeWaiting = async (): Promise<void> => {
     // Map iteration also visits the reports that are queued while this loop is running.
     for (const [uid, { pod, report }] of waiting) {
-      if (writing.size >= writesMax || signal.aborted) return;
+      const limit = waiting.size > backlogMin && onlyRewords(pod, report) ? 1 : writesMax;
+      if (writing.size >= limit || signal.aborted) return;
       if (writing.has(uid)) continue;
       waiting.delete(uid);
       const written = write(pod, report);

@@ -108,8 +108,11 @@ function heldReports() {
     logger: silentLogger,
     signal: new AbortController().signal,
   } as unknown as PodReportsOptions);
-  const reject = (name: string): void =>
-    void reports.unschedulable(pod(name), { message: 'no room', hint: undefined, promisedNode: undefined });
+  const reject = (name: string, status = {}): void =>
+    void reports.unschedulable(
+      { ...pod(name), status },
+      { message: 'no room', hint: undefined, promisedNode: undefined },
+    );
   return { patched, reject, ends };
 }
 
@@ -161,3 +164,16 @@ t.test(
     t.equal(await observed(), 2);
   },
 );
+
+t.test('with a backlog, the scheduler rewords one condition at a time, and eventually all of them', async (t) => {
+  const { patched, reject, ends } = heldReports();
+  for (let i = 0; i < 100; i++) reject(`p${i}`, { conditions: [{ type: 'PodScheduled', status: 'False' }] });
+  for (const end of ends.values()) end();
+  await turn();
+  t.equal(patched.length, 16 + 1);
+  for (let round = 0; round < 100; round++) {
+    for (const end of ends.values()) end();
+    await turn();
+  }
+  t.equal(patched.length, 100);
+});
