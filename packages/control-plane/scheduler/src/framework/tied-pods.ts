@@ -2,8 +2,8 @@
  * Chooses nodes for the first pod of a group whose other pods must follow it, because of a claim or an affinity.
  *
  * Each choice costs an attempt for the whole group, so nodes that are alike are tried only once. Two nodes have the same
- * *surroundings* if the other pods can follow to the same further nodes. After a node has failed, another with the same
- * surroundings is tried only if it holds more of the pods itself.
+ * *topology* if the other pods can follow to the same further nodes. After a node has failed, another with the same
+ * topology is tried only if it holds more of the pods itself.
  */
 import type { Pod, PodGroup } from '@flotilla/api';
 import { topologyKeyOf } from '../nodes/group-table.ts';
@@ -23,8 +23,8 @@ const affinityKeysOf = ({ spec }: Pod): readonly string[] =>
   (spec.affinity?.podAffinity?.requiredDuringSchedulingIgnoredDuringExecution ?? []).map((term) => term.topologyKey);
 const hasRepeats = (names: readonly string[]): boolean => new Set(names).size < names.length;
 
-/** Returns a function that describes a node's surroundings, or undefined if the pods are independent. */
-function surroundingsFor({ group, pods }: Members, nodes: NodeTable): ((row: number) => string) | undefined {
+/** Returns a function that describes a node's topology, or undefined if the pods are independent. */
+function topologyFor({ group, pods }: Members, nodes: NodeTable): ((row: number) => string) | undefined {
   const sharesDevices = hasRepeats(pods.flatMap(deviceClaimsOf));
   const sharesVolumes = hasRepeats(pods.flatMap(volumeClaimsOf));
   const keys = new Set<string | undefined>(pods.flatMap(affinityKeysOf));
@@ -76,17 +76,17 @@ export function* firstRowsOfTied(
   nodes: NodeTable,
   countFitting: (row: number) => number,
 ): Generator<number> {
-  const surroundingsOf = surroundingsFor(members, nodes);
-  if (!surroundingsOf) return;
+  const topologyOf = topologyFor(members, nodes);
+  if (!topologyOf) return;
   const roomOn = roomFor(members.pods, nodes);
   const ranked = [...nodes.rows()].map((row) => ({ row, room: roomOn(row) })).sort((a, b) => b.room - a.room);
   const mostTried = new Map<string, number>();
   for (const { row, room } of ranked) {
-    const surroundings = surroundingsOf(row);
-    const most = mostTried.get(surroundings) ?? 0;
+    const topology = topologyOf(row);
+    const most = mostTried.get(topology) ?? 0;
     const count = room > most ? countFitting(row) : 0;
     if (count <= most) continue;
-    mostTried.set(surroundings, count);
+    mostTried.set(topology, count);
     yield row;
   }
 }
