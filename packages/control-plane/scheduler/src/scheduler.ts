@@ -115,6 +115,7 @@ class Term {
     const queue = createSchedulingQueue({
       profiles,
       nodes,
+      nominations,
       clock,
       backoffInitialMs,
       backoffMaxMs,

@@ -8,10 +8,11 @@ import { silentLogger, systemClock } from '@flotilla/base';
 import t, { type Test } from 'tap';
 import { type PodReportsOptions, createPodReports } from '../dist/pod-reports.js';
 import { cluster } from './support/cluster.ts';
+import { create } from './support/devices.ts';
 import { node, pod } from './support/objects.ts';
 
 /**
- * Starts a cluster with one small node and `count` pods that do not fit on it, and blocks all pod patches until
+ * Starts a cluster with one small node and `count` different pods that do not fit on it, and blocks all pod patches until
  * `release` is called. `addClosedNode` adds a tainted node, which makes the scheduler retry and reject every pod again.
  */
 async function crowded(t: Test, count: number) {
@@ -20,7 +21,8 @@ async function crowded(t: Test, count: number) {
   const patched: (string | undefined)[] = [];
   await client.resource(nodes).create(node('small', { cpu: '1' }));
   const release = hold(({ verb, ref }) => verb === 'patch' && ref.resource === 'pods' && patched.push(ref.name) > 0);
-  for (let i = 0; i < count; i++) await client.resource(pods).create(pod(`p${i}`, { cpu: '2' }));
+  for (let i = 0; i < count; i++)
+    await client.resource(pods).create(pod(`p${i}`, { cpu: '2', labels: { number: `${i}` } }));
   await run(500);
   const addClosedNode = async (name: string): Promise<void> => {
     await client.resource(nodes).create(node(name, { taints: [{ key: 'closed', effect: 'NoSchedule' }] }));
@@ -90,6 +92,22 @@ t.test(
     t.match((await get('urgent')).status, { nominatedNodeName: 'small', conditions: [{ message: /^0\/2 nodes/ }] });
   },
 );
+
+t.test('replicas get new room at once, and the new reason for waiting when their backoff expires', async (t) => {
+  const { client, run, release, place } = await crowded(t, 0);
+  const names = ['r0', 'r1', 'r2', 'r3', 'r4'];
+  release();
+  for (const one of [
+    ...names.map((name) => pod(name, { cpu: '2' })),
+    ...['a', 'b', 'c'].map((name) => node(name, { cpu: '2' })),
+  ]) {
+    await create(client, one);
+    await run(100);
+  }
+  t.match(await Promise.all(names.map(place)), ['a', 'b', 'c', /^0\/4 nodes/, /^0\/1 nodes/]);
+  await run(1000);
+  t.match(await place('r4'), /^0\/4 nodes/);
+});
 
 /** Creates a `PodReports` whose status writes stay pending until the test calls the pod's function in `ends`. */
 function heldReports() {

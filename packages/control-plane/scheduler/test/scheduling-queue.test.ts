@@ -1,7 +1,15 @@
 /** Tests the scheduling queue: ordering, backoff, scheduling gates, and which cluster events requeue a rejected pod. */
+import type { Pod } from '@flotilla/api';
 import fc from 'fast-check';
 import t from 'tap';
-import { NodeTable, type Plugin, createProfile, createSchedulingQueue } from '@flotilla/scheduler';
+import {
+  Nominations,
+  NodeTable,
+  type Plugin,
+  type QueuedPod,
+  createProfile,
+  createSchedulingQueue,
+} from '@flotilla/scheduler';
 import { manualClock } from './support/manual-clock.ts';
 import { node, pod } from './support/objects.ts';
 
@@ -19,8 +27,9 @@ const profile = createProfile('default-scheduler', [{ plugin: sorter }, { plugin
 
 function fixture() {
   const clock = manualClock();
-  const queue = createSchedulingQueue({ profiles: [profile], nodes: new NodeTable(), clock });
-  return { clock, queue, names: () => drain(queue) };
+  const nominations = new Nominations();
+  const queue = createSchedulingQueue({ profiles: [profile], nodes: new NodeTable(), nominations, clock });
+  return { clock, queue, nominations, names: () => drain(queue) };
 }
 
 function drain(queue: ReturnType<typeof createSchedulingQueue>): string[] {
@@ -143,5 +152,69 @@ t.test('removing a pod from the scheduling queue deletes it from every sub-queue
   t.same(names(), []);
   t.same(queue.sizes, { active: 0, backoff: 0, unschedulable: 0, gated: 0 });
   queue.close();
+  t.end();
+});
+
+const goodNode = { type: 'nodeAdded', node: node('good') } as const;
+
+/** Wakes the replicas r0 to r2 and the `others` during their backoff, and lets the first replica fail again. */
+function afterFailedReplica(others: (replica: Pod) => readonly Pod[] = () => [], nominated: readonly string[] = []) {
+  const parts = fixture();
+  const { queue, nominations } = parts;
+  const { spec } = pod('template');
+  const replicas = ['r0', 'r1', 'r2'].map((name) => ({ ...pod(name), spec }));
+  for (const [queuedMs, one] of [...replicas, ...others(replicas[0] as Pod)].entries()) {
+    if (nominated.includes(one.metadata.name)) nominations.put(`default/${one.metadata.name}`, one, 'good');
+    queue.rejected({ pod: one, queuedMs, attempts: 1 }, new Set(['Picky']));
+  }
+  queue.notify(goodNode);
+  queue.rejected(queue.pop() as QueuedPod, new Set(['Picky']));
+  return parts;
+}
+
+t.test('the replicas of a pod that has failed again are attempted only when that could help', (t) => {
+  const after = (happen: (parts: ReturnType<typeof fixture>) => void): string[] => {
+    const parts = afterFailedReplica();
+    happen(parts);
+    return parts.names();
+  };
+  t.same(
+    after(({ queue }) => queue.notify({ type: 'nodeAdded', node: node('bad') })),
+    [],
+  );
+  t.same(
+    after(({ queue }) => queue.notify(goodNode)),
+    ['r0', 'r1', 'r2'],
+    'the oldest keeps its turn',
+  );
+  t.same(
+    after(({ queue }) => queue.remove('default/r0')),
+    ['r1', 'r2'],
+  );
+  t.same(
+    after(({ clock }) => clock.advance(1000)),
+    ['r1', 'r2'],
+    'their backoff has expired',
+  );
+  t.end();
+});
+
+t.test('a failed pod holds back neither pods that differ from it, nor nominated replicas', (t) => {
+  const others = (replica: Pod): Pod[] => [
+    pod('spec', { cpu: '2' }),
+    { ...replica, metadata: { ...replica.metadata, name: 'labels', labels: { a: 'b' } } },
+    { ...replica, metadata: { ...replica.metadata, name: 'namespace', namespace: 'other' } },
+  ];
+  t.same(afterFailedReplica(others, ['r2']).names(), ['r2', 'spec', 'labels', 'namespace']);
+  t.same(afterFailedReplica(undefined, ['r0']).names(), ['r1', 'r2'], 'each replica preempts for itself');
+  t.end();
+});
+
+t.test('of the pods that an event wakes during their backoff, the one of the highest priority comes first', (t) => {
+  const { queue, names } = fixture();
+  queue.rejected({ pod: pod('low'), queuedMs: 0, attempts: 1 }, new Set(['Picky']));
+  queue.rejected({ pod: pod('high', { priority: 1 }), queuedMs: 0, attempts: 4 }, new Set(['Picky']));
+  queue.notify(goodNode);
+  t.same(names(), ['high', 'low']);
   t.end();
 });

@@ -3,8 +3,8 @@
  *
  * - active: pods that are ready for a scheduling attempt, in the order given by the queueSort plugin.
  * - backoff: pods that failed an attempt and should be retried. A pod is retried when its backoff (1 s, doubling up to
- *   10 s) expires, or earlier if the active queue is empty. A pod whose binding or preemption failed always waits for
- *   its full backoff.
+ *   10 s) expires, or earlier if the active queue is empty (see `BackoffPods`). A pod whose binding or preemption
+ *   failed always waits for its full backoff.
  * - unschedulable: rejected pods. A pod stays here for five minutes, or until a cluster event occurs that could change
  *   the decision of a plugin that rejected it.
  *
@@ -23,11 +23,13 @@ import {
   type EventsOfInterest,
   everyEvent,
 } from '../framework/cluster-event.ts';
+import type { Nominations } from '../framework/nominations.ts';
 import type { AnyPlugin, QueuedPod } from '../framework/plugin.ts';
 import type { Profile } from '../framework/profile.ts';
 import { groupKeyOf } from '../nodes/group-table.ts';
 import type { NodeTable } from '../nodes/node-table.ts';
-import { type Heap, createHeap } from './heap.ts';
+import { BackoffPods } from './backoff-pods.ts';
+import { createHeap } from './heap.ts';
 import { UnschedulablePods, type Waiting } from './unschedulable-pods.ts';
 
 export interface SchedulingQueueOptions {
@@ -37,6 +39,7 @@ export interface SchedulingQueueOptions {
    */
   readonly profiles: readonly Profile[];
   readonly nodes: NodeTable;
+  readonly nominations?: Nominations;
   readonly clock: Clock;
   readonly backoffInitialMs?: number;
   readonly backoffMaxMs?: number;
@@ -100,13 +103,16 @@ export interface SchedulingQueue {
   close(): void;
 }
 
+/** The pods that become active at their `dueMs`. */
+type Delayed = Pick<BackoffPods, 'put'>;
+
 const noPlugins: ReadonlySet<string> = new Set();
 /** The events that requeue a pod that no plugin rejected, which happens when the cluster has no nodes. */
 const firstNode: EventsOfInterest = { nodeAdded: () => true };
 
 // oxlint-disable-next-line max-lines-per-function -- one queue, whose methods share its invariants
 export function createSchedulingQueue(options: SchedulingQueueOptions): SchedulingQueue {
-  const { profiles, nodes, clock, onIncoming } = options;
+  const { profiles, nodes, nominations, clock, onIncoming } = options;
   const { backoffInitialMs = 1000, backoffMaxMs = 10_000, unschedulableMaxMs = 300_000 } = options;
   const pluginsByScheduler = new Map(
     profiles.map(({ schedulerName, plugins }) => [schedulerName, plugins.map(({ plugin }) => plugin)]),
@@ -115,9 +121,10 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
   const sorter = profiles[0]?.plugins.find(({ plugin }) => plugin.queueSort)?.plugin;
   const byKey = ({ key }: Waiting): string => key;
   const byDue = (a: Waiting, b: Waiting): number => a.dueMs - b.dueMs;
+  const compare = (a: Waiting, b: Waiting): number => sorter?.queueSort?.(a, b) ?? 0;
 
-  const active = createHeap<Waiting>(byKey, (a, b) => sorter?.queueSort?.(a, b) ?? 0);
-  const backoff = createHeap<Waiting>(byKey, byDue);
+  const active = createHeap<Waiting>(byKey, compare);
+  const backoff = new BackoffPods({ compare, isNominated: (key) => nominations?.nodeOf(key) !== undefined });
   const failed = createHeap<Waiting>(byKey, byDue);
   const leftovers = createHeap<Waiting>(byKey, byDue);
   const gated = new Set<string>();
@@ -130,6 +137,7 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
   const groups = new Map<string, Set<string>>();
   let ready: () => void = () => undefined;
   let timer: Timer | undefined;
+  let timerDueMs = Infinity;
 
   const enter = ({ pod, key }: Waiting): void => {
     const group = groupKeyOf(pod);
@@ -147,11 +155,11 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
     onIncoming?.('active', cause);
     ready();
   };
-  const backOff = (waiting: Waiting, heap: Heap<Waiting>, cause: MoveCause): void => {
+  const backOff = (waiting: Waiting, heap: Delayed, cause: MoveCause): void => {
     const delayMs = Math.min(backoffMaxMs, backoffInitialMs * 2 ** (waiting.attempts - 1));
     delay({ ...waiting, dueMs: waiting.triedMs + delayMs }, heap, cause);
   };
-  const delay = (waiting: Waiting, heap: Heap<Waiting>, cause: MoveCause): void => {
+  const delay = (waiting: Waiting, heap: Delayed, cause: MoveCause): void => {
     if (waiting.dueMs <= clock.monotonicMs()) return activate(waiting, cause);
     enter(waiting);
     heap.put(waiting);
@@ -159,20 +167,28 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
     arm();
     if (heap === backoff) ready();
   };
+  /** Ends what only an unschedulable pod has: its timeout, and its hold on similar pods. */
+  const stopWaiting = (key: string): void => {
+    leftovers.remove(key);
+    if (backoff.release(key)) ready();
+  };
   const take = (key: string): Waiting | undefined => {
     gated.delete(key);
-    leftovers.remove(key);
+    stopWaiting(key);
     return leave(active.remove(key) ?? backoff.remove(key) ?? failed.remove(key) ?? unschedulable.take(key));
   };
   /** Resets the queue's single timer to fire when the next backoff or unschedulable timeout expires. */
   const arm = (): void => {
-    timer?.cancel();
     const dueMs = Math.min(...[backoff, failed, leftovers].map((heap) => heap.peek()?.dueMs ?? Infinity));
+    if (dueMs === timerDueMs) return;
+    timer?.cancel();
+    timerDueMs = dueMs;
     if (dueMs === Infinity) return;
     timer = clock.after(Math.max(0, dueMs - clock.monotonicMs()), flush);
   };
   const flush = (): void => {
     const nowMs = clock.monotonicMs();
+    timerDueMs = Infinity;
     for (const heap of [backoff, failed, leftovers]) {
       for (let due = heap.peek(); due && due.dueMs <= nowMs; due = heap.peek()) {
         take(due.key);
@@ -244,6 +260,7 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
       enter(waiting);
       unschedulable.put(waiting);
       leftovers.put(waiting);
+      backoff.hold(waiting);
       onIncoming?.('unschedulable', 'attemptFailed');
       arm();
     },
@@ -251,12 +268,12 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
     reconsider(key) {
       const waiting = unschedulable.take(key);
       if (!waiting) return;
-      leftovers.remove(key);
+      stopWaiting(key);
       backOff(waiting, failed, 'attemptFailed');
     },
     notify(event) {
       for (const waiting of unschedulable.takeHelpedBy(event, nodes)) {
-        leftovers.remove(waiting.key);
+        stopWaiting(waiting.key);
         backOff(waiting, backoff, event.type);
       }
     },
