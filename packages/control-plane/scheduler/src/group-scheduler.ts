@@ -14,6 +14,7 @@ import type { BindingCycles } from './binding-cycle.ts';
 import type { ClusterView } from './cluster-view.ts';
 import { describeMiss } from './explain/explain-group.ts';
 import type { GroupCycle, GroupDemand, GroupResult } from './framework/group-cycle.ts';
+import { GroupSearch } from './framework/group-search.ts';
 import { type Nominations, priorityOf } from './framework/nominations.ts';
 import type { GroupPostFilterResult, QueuedPod, Setback } from './framework/plugin.ts';
 import type { Profile } from './framework/profile.ts';
@@ -59,9 +60,18 @@ export interface GroupSchedulerInput {
   release(profile: Profile, setback: Setback): void;
 }
 
+/** A group's search for nodes, which may take several attempts. */
+interface Round {
+  readonly search: GroupSearch;
+  /** The queue's `version` when the search began. */
+  readonly version: number;
+  /** The total duration of its attempts. */
+  tookMs: number;
+}
+
 /** A pod that this plugin has rejected waits for no cluster event, but only for a change of its group. */
 const forItsGroup: ReadonlySet<string> = new Set(['GangScheduling']);
-/** After a failed attempt, a group rests this many times as long as the attempt took, and at least `restMinMs`. */
+/** After a failed search, a group rests this many times as long as the search took, and at least `restMinMs`. */
 const restFactor = 10;
 const restMinMs = 100;
 /** A group that is short of its `minCount` only by succeeded pods waits this long for their successors. */
@@ -74,6 +84,8 @@ export class GroupScheduler {
   readonly #binding = new Set<string>();
   /** The time on the monotonic clock before which each group that failed is not attempted again. */
   readonly #restUntilMs = new Map<string, number>();
+  /** The searches that have been paused, by the group's key. */
+  readonly #rounds = new Map<string, Round>();
   readonly close: () => void;
 
   /** Resumes the decisions of earlier leaders before it returns, so that no other pod can take their nodes. */
@@ -98,6 +110,7 @@ export class GroupScheduler {
       deleted: (group) => {
         nodes.groups.byKey.delete(keyOf(group));
         this.#restUntilMs.delete(keyOf(group));
+        this.#rounds.delete(keyOf(group));
         this.#status.forget(group);
         queue.reconsiderGroup(keyOf(group));
       },
@@ -135,6 +148,7 @@ export class GroupScheduler {
   #wait(queued: QueuedPod): void {
     const { queue, nominations, view, reports } = this.#input;
     const { pod } = queued;
+    this.#rounds.delete(groupKeyOf(pod) ?? '');
     if (nominations.nodeOf(keyOf(pod)) !== undefined) {
       view.nominate(pod, undefined);
       const message = `PodGroup ${groupKeyOf(pod)} is waiting for more pods.`;
@@ -144,37 +158,55 @@ export class GroupScheduler {
   }
 
   #attempt({ group, needed }: Omit<GroupDemand, 'pods'>, members: readonly QueuedPod[], parts: ProfileParts): void {
-    const { clock, metrics } = this.#input;
+    const { clock, queue, metrics } = this.#input;
+    const key = keyOf(group);
     const startedMs = clock.monotonicMs();
-    const demand = { group, pods: members.map(({ pod }) => pod), needed };
+    const round = this.#rounds.get(key) ?? { search: new GroupSearch(clock), version: queue.version, tookMs: 0 };
+    const { search } = round;
+    const isOutdated = round.version !== queue.version;
+    this.#rounds.delete(key);
+    search.beginAttempt();
+    const demand = { group, pods: members.map(({ pod }) => pod), needed, search };
     const result = parts.groupCycle.place(demand);
     if (result.fits) {
       metrics?.decided((clock.monotonicMs() - startedMs) / 1000);
-      this.#restUntilMs.delete(keyOf(group));
+      this.#restUntilMs.delete(key);
       return this.#carryOut(group, parts, (binding) => binding.start(members, result.places, demand.needed));
     }
-    this.#reject({ members, demand, result, parts });
+    const preemption = search.isPaused ? undefined : parts.groupCycle.postFilter(demand, result);
+    if (!search.isPaused) this.#reject({ members, demand, result, preemption, parts });
     const tookMs = clock.monotonicMs() - startedMs;
-    this.#restUntilMs.set(keyOf(group), clock.monotonicMs() + Math.max(restMinMs, restFactor * tookMs));
-    for (const _ of members) metrics?.attempted('unschedulable', parts.profile.schedulerName, tookMs / 1000, undefined);
+    round.tookMs += tookMs;
+    const dueMs = clock.monotonicMs() + (search.isPaused ? tookMs : Math.max(restMinMs, restFactor * round.tookMs));
+    this.#restUntilMs.set(key, dueMs);
+    if (search.isPaused) {
+      this.#rounds.set(key, round);
+      for (const queued of members) queue.postpone({ ...queued, attempts: queued.attempts - 1 }, dueMs);
+      return;
+    }
+    // A change between the attempts may have made room on a node that was already tried, and no event will repeat it.
+    if (isOutdated) queue.reconsiderGroup(key);
+    const seconds = round.tookMs / 1000;
+    for (const _ of members) metrics?.attempted('unschedulable', parts.profile.schedulerName, seconds, undefined);
   }
 
-  /** Preempts for a group that does not fit if that helps, requeues its pods, and reports why they wait. */
+  /** Carries out the preemption for a group that does not fit, requeues its pods, and reports why they wait. */
   #reject({
     members,
     demand,
     result,
+    preemption,
     parts,
   }: {
     readonly members: readonly QueuedPod[];
     readonly demand: GroupDemand;
     readonly result: GroupResult;
+    readonly preemption: GroupPostFilterResult | undefined;
     readonly parts: ProfileParts;
   }): void {
     const { nodes, queue, nominations, reports } = this.#input;
     const { group } = demand;
     const before = demand.pods.map((pod) => nominations.nodeOf(keyOf(pod)));
-    const preemption = parts.groupCycle.postFilter(demand, result);
     if (preemption?.outcome !== 'helpless' || !preemption.keepNomination) this.#nominate(demand, preemption);
     const { message: cause, hint } = describeMiss(demand, result);
     const message = preemption ? `${cause} ${preemption.message}` : cause;

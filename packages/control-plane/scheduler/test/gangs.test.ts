@@ -468,3 +468,58 @@ t.test('pods with an affinity find the only zone with room for all, and try each
   t.match(explainGroup(all[0], buildSnapshot(objects), counting), '41 fit now.');
   t.equal(starts, 1 + 3 * 2, 'after the first attempt, each zone costs one measurement and one attempt');
 });
+
+/** Starts a long search for a gang of two that must share a node. Each node n0 to n29 has room for one of its pods. */
+async function longSearch(t: Test, tie: 'claim' | 'topology', ...more: unknown[]) {
+  const fixture = await gangCluster(t);
+  const { client, run, slowDown, stop, start } = fixture;
+  await stop();
+  const shared = tie === 'claim' ? ['shared'] : [];
+  const resourceClaims = (own: string) => [...shared, own].map((name) => ({ name, resourceClaimName: name }));
+  const topology = tie === 'topology' && { schedulingConstraints: { topology: [{ key: 'kubernetes.io/hostname' }] } };
+  const withDevices = (name: string, cpu: string, count: number) => [
+    node(name, { cpu, labels: { 'kubernetes.io/hostname': name } }),
+    slice(name, gpus(count + shared.length)),
+  ];
+  await create(client, gpuClass(), claim('shared'), gang('g', 2, { priority: 10, ...topology }));
+  for (const i of range(30)) await create(client, withDevices(`n${i}`, '64', 1));
+  await create(client, more);
+  for (const name of ['g-0', 'g-1']) {
+    const draft = { cpu: '1', priority: 10, ...inGroup('g'), resourceClaims: resourceClaims(name) };
+    await create(client, claim(name), pod(name, draft));
+  }
+  await create(client, pod('small'));
+  await start(defaultConfiguration);
+  slowDown(5);
+  for (let i = 0; i < 100 && (await fixture.nodesOf('small')).length === 0; i++) await run(100);
+  return { ...fixture, addRoom: (name: string) => create(client, slice(name, gpus(1), { pool }, 'more')) };
+}
+
+const pool = { name: 'more', generation: 1, resourceSliceCount: 1 };
+
+for (const tie of ['claim', 'topology'] as const) {
+  t.test(`a long search for a gang's ${tie} lets other pods pass, and notices room behind it`, async (t) => {
+    const { run, nodesOf, place, addRoom } = await longSearch(t, tie);
+    t.same([(await nodesOf('small')).length, await place('g-0')], [1, '']);
+    await run(300);
+    await addRoom('n1');
+    await run(20_000);
+    t.same(await nodesOf('g'), ['n1', 'n1']);
+  });
+}
+
+t.test('a gang preempts only if its long search ends without a place', async (t) => {
+  const roomy = (name: string) => [node(name), slice(name, gpus(3))];
+  const taken = [roomy('taken'), pod('victim', { cpu: '4', nodeName: 'taken' })];
+  for (const [more, expected] of [
+    [taken, [[], ['victim']]],
+    [
+      [taken, roomy('free')],
+      [['free', 'free'], []],
+    ],
+  ]) {
+    const { run, nodesOf, terminating } = await longSearch(t, 'claim', more);
+    await run(5000);
+    t.same([await nodesOf('g'), await terminating()], expected);
+  }
+});

@@ -11,6 +11,7 @@ import { computePodRequests } from '../nodes/pod-requests.ts';
 import { firstRowsOfTied } from './tied-pods.ts';
 import { nearestMiss } from './nearest-miss.ts';
 import { diagnosisOfAll } from './diagnosis.ts';
+import type { GroupSearch, RunTrial } from './group-search.ts';
 import type { Nominations } from './nominations.ts';
 import type { GroupPostFilterResult, Placement } from './plugin.ts';
 import type { Profile } from './profile.ts';
@@ -34,6 +35,8 @@ export interface GroupDemand {
   readonly wishes?: ReadonlyMap<string, Wish> | undefined;
   /** If true, a pod is placed only where it wishes. */
   readonly isStrict?: boolean | undefined;
+  /** Limits the time of the search. Default: no limit. @internal */
+  readonly search?: GroupSearch | undefined;
 }
 
 /** The first pod of a group that found no node, and why. */
@@ -59,6 +62,8 @@ export interface GroupCycleInput {
   readonly nominations: Nominations;
   readonly cycles: SchedulingCycles;
 }
+
+const paused: GroupResult = { fits: false, places: [], miss: undefined, domain: undefined };
 
 const needsNeighbors = ({ spec }: Pod): number =>
   Number(spec.affinity?.podAffinity?.requiredDuringSchedulingIgnoredDuringExecution !== undefined);
@@ -105,6 +110,9 @@ export class GroupCycle {
 
   /** Places as many of the pods as fit, if that is enough. */
   place(demand: GroupDemand): GroupResult {
+    const { search } = demand;
+    if (search?.isPaused) return paused;
+    const runTrial: RunTrial = search?.beginPlacement() ?? ((_key, trial) => trial());
     const wishes = this.#wishesOf(demand);
     return this.#input.nominations.without(demand.pods.map(keyOf), () => {
       const unwished = (pod: Pod): number => Number(!wishes.has(keyOf(pod)));
@@ -113,26 +121,39 @@ export class GroupCycle {
       const domains = this.#domainsFor(ordered);
       let best = { domain: domains[0], count: -1 };
       for (const domain of domains.length > 1 ? domains : []) {
-        const result = this.#placeIn(domain, ordered, { explains: false });
-        if (result.places.length === pods.length && result.fits) return result;
-        if (result.fits) this.drop(result.places);
-        if (result.places.length > best.count) best = { domain, count: result.places.length };
+        const outcome = runTrial(`in ${domain}`, () => this.#placeAllIn(domain, ordered));
+        if (typeof outcome !== 'number') return outcome;
+        if (outcome > best.count) best = { domain, count: outcome };
       }
+      if (search?.isPaused) return paused;
       const result = this.#placeIn(best.domain, ordered, { explains: true });
       const startsAnew = !result.fits && !demand.isStrict && result.places.length > 0;
-      return (startsAnew ? this.#placeTied(ordered, domains.length > 0) : undefined) ?? result;
+      return (startsAnew ? this.#placeTied(ordered, domains.length > 0, runTrial) : undefined) ?? result;
     });
   }
 
+  /** Places all of the pods in a domain, or else places none and returns how many fit. */
+  #placeAllIn(domain: string, demand: GroupDemand): GroupResult | number {
+    const result = this.#placeIn(domain, demand, { explains: false });
+    if (result.fits && result.places.length === demand.pods.length) return result;
+    if (result.fits) this.drop(result.places);
+    return result.places.length;
+  }
+
   /** Starts from other nodes, if the node of the first pod decides where the others can go. */
-  #placeTied(demand: GroupDemand, choosesDomain: boolean): GroupResult | undefined {
+  #placeTied(demand: GroupDemand, choosesDomain: boolean, runTrial: RunTrial): GroupResult | undefined {
     const { nodes } = this.#input;
-    for (const row of firstRowsOfTied(demand, nodes, (at) => this.#countFitting(demand.pods, at))) {
+    const countFitting = (row: number): number =>
+      runTrial(`on ${nodes.nameOf(row)}`, () => this.#countFitting(demand.pods, row));
+    for (const row of firstRowsOfTied(demand, nodes, countFitting)) {
       const { name, labels } = nodes.node(row).metadata;
       const domain = choosesDomain ? labels?.[topologyKeyOf(demand.group) ?? ''] : undefined;
-      const wishes = new Map(demand.pods.map((pod) => [keyOf(pod), { node: name }]));
-      const result = this.#placeIn(domain, { ...demand, wishes }, { explains: false });
-      if (result.fits) return result;
+      const outcome = runTrial(`from ${name}`, () => {
+        const wishes = new Map(demand.pods.map((pod) => [keyOf(pod), { node: name }]));
+        const result = this.#placeIn(domain, { ...demand, wishes }, { explains: false });
+        return result.fits ? result : result.places.length;
+      });
+      if (typeof outcome !== 'number') return outcome;
     }
     return undefined;
   }

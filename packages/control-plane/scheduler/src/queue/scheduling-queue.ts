@@ -72,6 +72,8 @@ export interface QueueSizes {
 export interface SchedulingQueue {
   /** Number of pods in each sub-queue. */
   readonly sizes: QueueSizes;
+  /** A counter that increases with every cluster event, and with every change of a queued pod or of a PodGroup. */
+  readonly version: number;
   /**
    * Adds a pod, or updates a queued one. A spec or label change triggers an immediate retry; a status change does not.
    */
@@ -138,6 +140,7 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
   let ready: () => void = () => undefined;
   let timer: Timer | undefined;
   let timerDueMs = Infinity;
+  let version = 0;
 
   const enter = ({ pod, key }: Waiting): void => {
     const group = groupKeyOf(pod);
@@ -228,9 +231,13 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
         gated: gated.size,
       };
     },
+    get version() {
+      return version;
+    },
     put(pod) {
       const key = keyOf(pod);
       if (replaceUnchanged(key, pod)) return;
+      version++;
       const wasGated = gated.has(key);
       const old = take(key);
       const cause = old || wasGated ? 'podChanged' : 'podAdded';
@@ -250,6 +257,7 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
     groupSize: (group) => groups.get(group)?.size ?? 0,
     popGroup: (group) => [...(groups.get(group) ?? [])].flatMap((key) => take(key) ?? []).map(nextAttempt),
     reconsiderGroup(group) {
+      version++;
       const keys = [...(groups.get(group) ?? [])].filter((key) => unschedulable.get(key));
       for (const waiting of keys.flatMap((key) => take(key) ?? [])) activate(waiting, 'podGroupChanged');
     },
@@ -272,6 +280,7 @@ export function createSchedulingQueue(options: SchedulingQueueOptions): Scheduli
       backOff(waiting, failed, 'attemptFailed');
     },
     notify(event) {
+      version++;
       for (const waiting of unschedulable.takeHelpedBy(event, nodes)) {
         stopWaiting(waiting.key);
         backOff(waiting, backoff, event.type);

@@ -33,6 +33,8 @@ interface Fixture {
   metrics(): Promise<string>;
   /** Advances the clock by `ms` in small steps, letting the scheduler and the API server run between the steps. */
   run(ms: number): Promise<void>;
+  /** Makes the schedulers' work seem to take time: each reading of their monotonic clock then adds `ms` to it. */
+  slowDown(ms: number): void;
   pod(name: string): Promise<Pod>;
   /** Returns the name of the pod's node or, if the pod is not bound, the message of its PodScheduled condition. */
   place(name: string): Promise<string>;
@@ -42,6 +44,8 @@ export async function cluster(t: Test, first: SchedulerConfiguration = defaultCo
   const registry = new Metrics();
   const metrics = schedulerMetrics(registry);
   const clock = createManualClock();
+  let [readingMs, workedMs] = [0, 0];
+  const slowClock = { ...clock, monotonicMs: () => clock.monotonicMs() + (workedMs += readingMs) };
   const randomness = seededRandomness(1);
   const server = createMemoryServer({ clock, randomness });
   const client = server.client();
@@ -53,7 +57,13 @@ export async function cluster(t: Test, first: SchedulerConfiguration = defaultCo
   let started = 0;
   const start = async (configuration: SchedulerConfiguration): Promise<void> => {
     const own = { identity: `s${started}`, metrics: started++ === 0 ? metrics : undefined };
-    const scheduler = await startScheduler({ client: server.client(), configuration, clock, randomness, ...own });
+    const scheduler = await startScheduler({
+      client: server.client(),
+      configuration,
+      clock: slowClock,
+      randomness,
+      ...own,
+    });
     running.push(scheduler);
   };
   await start(first);
@@ -80,6 +90,7 @@ export async function cluster(t: Test, first: SchedulerConfiguration = defaultCo
     },
     metrics: () => registry.text(),
     run,
+    slowDown: (ms) => void (readingMs = ms),
     pod: get,
     async place(name) {
       const { spec, status } = await get(name);
