@@ -34,11 +34,17 @@ function statOf(pid: number): Stat | undefined {
   return { pid, parent: field(4), cpuSeconds: (field(14) + field(15) + field(16) + field(17)) / ticksPerSecond };
 }
 
-/** Returns the total CPU seconds (user and system) of all descendants of `ancestor`, excluding `ancestor` itself. */
-export function cpuSecondsBelow(ancestor: number): number {
-  const stats = readdirSync('/proc')
+const allStats = (): readonly Stat[] =>
+  readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
     .flatMap((name) => statOf(Number(name)) ?? []);
+
+export const childrenOf = (pid: number): readonly number[] =>
+  allStats().flatMap((stat) => (stat.parent === pid ? stat.pid : []));
+
+/** Returns the total CPU seconds (user and system) of all descendants of `ancestor`, excluding `ancestor` itself. */
+export function cpuSecondsBelow(ancestor: number): number {
+  const stats = allStats();
   const secondsBelow = (pid: number): number =>
     stats
       .filter(({ parent }) => parent === pid)

@@ -16,6 +16,7 @@ import { type Cluster, type Teardown, startCluster } from '#support/cluster.js';
 import { kubernetesProgram, programPath } from '#support/programs.js';
 import { Connection } from '../api/connection.ts';
 import { type Store, etcd, startMembers } from '../members.ts';
+import { childrenOf } from '../proc.ts';
 import type { Process } from './usage.ts';
 
 export interface Side {
@@ -44,14 +45,14 @@ export async function readConnectionOptions(kubeconfig: string): Promise<Connect
   return { host, port: Number(port), ca: tls?.ca, cert: tls?.cert, key: tls?.key };
 }
 
-/** The Node.js binary to use, and the number of replicas of each control plane component. Each count defaults to 1. */
+/** The Node.js binary to use, and the number of replicas of each component. A count defaults to 1, except `apiProcesses`. */
 type Shape = { readonly node: string } & Partial<
-  Record<'members' | 'apiServers' | 'schedulers' | 'controllers', number>
+  Record<'members' | 'apiServers' | 'schedulers' | 'controllers' | 'apiProcesses', number>
 >;
 
 /** Starts a Flotilla control plane with each component in a separate process, and with Kubernetes' default timings. */
 export async function startFlotilla(scope: Teardown, shape: Shape): Promise<ControlPlane & { cluster: Cluster }> {
-  const { node, members = 1, apiServers = 1, schedulers = 1, controllers = 1 } = shape;
+  const { node, members = 1, apiServers = 1, schedulers = 1, controllers = 1, apiProcesses } = shape;
   const named = (prefix: string, length: number) => Array.from({ length }, (_, i) => ({ name: `${prefix}-${i + 1}` }));
   const config = {
     name: 'e2e',
@@ -59,6 +60,7 @@ export async function startFlotilla(scope: Teardown, shape: Shape): Promise<Cont
     ports: 'auto',
     store: { members: named('store', members) },
     apiServers: named('apiserver', apiServers),
+    apiServerFlags: apiProcesses === undefined ? [] : [`--processes=${apiProcesses}`],
     schedulers,
     controllers,
     dns: 0,
@@ -72,7 +74,10 @@ export async function startFlotilla(scope: Teardown, shape: Shape): Promise<Cont
   const processes = (): readonly Process[] => {
     const running = cluster.running();
     const components = running.processes.flatMap(({ name, pid }) => (pid === undefined ? [] : { name, pid }));
-    return [{ name: 'supervisor', pid: running.pid }, ...components];
+    const workers = components
+      .filter(({ name }) => name.startsWith('apiserver'))
+      .flatMap(({ name, pid }) => childrenOf(pid).map((child, i) => ({ name: `${name} worker ${i + 1}`, pid: child })));
+    return [{ name: 'supervisor', pid: running.pid }, ...components, ...workers];
   };
   return { cluster, kubeconfig: cluster.kubeconfig, store: cluster.store, processes };
 }

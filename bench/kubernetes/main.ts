@@ -13,7 +13,7 @@ import { type Side, enterOwnNetwork } from './control-planes.ts';
 import { failover } from './failover.ts';
 import { load } from './load.ts';
 import { type Result, medianOfFigure, formatRowReport, resultsFile } from './report.ts';
-import { burst, large, rollout } from './rollouts.ts';
+import { apiProcesses, burst, large, rollout } from './rollouts.ts';
 import { type Row, type Sample, secondsSince } from './row.ts';
 import { scheduler, schedulerFamilies, schedulerQueue, schedulerWithApiServer } from './scheduler.ts';
 import { webhook } from './webhook.ts';
@@ -26,6 +26,7 @@ const rows: Readonly<Record<string, Row>> = {
   'scheduler-families': schedulerFamilies,
   'scheduler-queue': schedulerQueue,
   'scheduler-and-apiserver': schedulerWithApiServer,
+  processes: apiProcesses,
   large,
   burst,
   failover,

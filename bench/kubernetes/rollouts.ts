@@ -2,10 +2,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { deployments } from '@flotilla/api';
 import { errorMessageOf } from '@flotilla/base';
+import { withScope } from '#support/scope.js';
 import { pssAloneMiB } from '../proc.ts';
 import { numbered } from '../scheduler/copies.ts';
-import { startControlPlane } from './control-planes.ts';
-import { type Row, type Turn, atLeast, atMost, reach, secondsSince } from './row.ts';
+import { type ControlPlane, startControlPlane, startFlotilla } from './control-planes.ts';
+import { type Row, type Sample, type Turn, atLeast, atMost, reach, secondsSince } from './row.ts';
 import { type Process, type Usage, startMeter } from './usage.ts';
 import {
   callAll,
@@ -40,9 +41,10 @@ interface Outcome {
   readonly readyAfter: readonly number[] | undefined;
 }
 
-async function rollOut(turn: Turn<Common>, { nodes, count, replicas, seconds }: Size): Promise<Outcome> {
+async function rollOut(turn: Turn<Common>, size: Size, given?: ControlPlane): Promise<Outcome> {
+  const { nodes, count, replicas, seconds } = size;
   const { scope, side, sample, scaled } = turn;
-  const plane = await startControlPlane(scope, side);
+  const plane = given ?? (await startControlPlane(scope, side));
   const api = await connect(scope, plane);
   const { count: ready, byWorkload } = followReadyPods(scope, api, [deployments]);
   const simulator = simulateNodes(turn, api, plane);
@@ -156,5 +158,40 @@ export const burst: Row<Common | 'share' | 'early'> = {
     const { readyAfter } = await rollOut(turn, { nodes: 5_000, count: 5_000, replicas: 30, seconds: 667 });
     figures.share = (figures.rate ?? NaN) / (turn.earlier('large', 'rate') ?? NaN);
     if (readyAfter) figures.early = Math.max(...readyAfter.slice(0, Math.ceil(readyAfter.length / 10)));
+  },
+};
+
+/** Rolls out the same pods with an API server of one process and of four, to find what bounds the rate on many cores. */
+export const apiProcesses: Row<'single' | 'total' | 'busiest' | 'growth' | 'projected'> = {
+  runs: 5,
+  peer: undefined,
+  quantities: {
+    single: { title: 'one process: its CPU time for a pod, ms' },
+    total: { title: "one process: the control plane's CPU time for a pod, ms" },
+    busiest: { title: "four: the control plane's busiest process ÷ the one API server", goal: atMost(0.4) },
+    growth: { title: "four: the control plane's CPU time ÷ that with one", goal: atMost(1.5) },
+    projected: { title: 'four: pods a second if each process had a core' },
+  },
+  async run(turn) {
+    const msPerPod = (count: number): Promise<readonly number[]> =>
+      withScope(async (scope) => {
+        const sample: Sample<Common> = { ...turn.sample, figures: {}, usage: {} };
+        const plane = await startFlotilla(scope, { node: turn.side.node ?? process.execPath, apiProcesses: count });
+        await rollOut({ ...turn, scope, sample }, { nodes: 500, count: 500, replicas: 20, seconds: 120 }, plane);
+        const usage = (turn.sample.usage[`${count} processes`] = sample.usage['rollout'] ?? []);
+        return usage.flatMap(({ isLoad, cpuSeconds }) =>
+          isLoad ? [] : (1000 * cpuSeconds) / (sample.figures.ready ?? NaN),
+        );
+      });
+    const [one, four] = [await msPerPod(1), await msPerPod(4)];
+    const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
+    const [single, busiest] = [Math.max(...one), Math.max(...four)];
+    Object.assign(turn.sample.figures, {
+      single,
+      total: sum(one),
+      busiest: busiest / single,
+      growth: sum(four) / sum(one),
+      projected: 1000 / busiest,
+    });
   },
 };

@@ -12,6 +12,7 @@ const packageFile = (path: string): string => fileURLToPath(new URL(path, root))
 export const packageFiles = {
   manifest: packageFile('package.json'),
   command: packageFile('packages/cli/bin/flotilla.js'),
+  bundle: packageFile('packages/cli/dist/bundle/start.cjs'),
   dashboard: packageFile('packages/cli/dist/bundle/dashboard'),
   /** The directory with the `kube-apiserver`, `etcd` and `kubectl` executables that envtest runs. */
   envtest: packageFile('packages/cli/envtest/'),

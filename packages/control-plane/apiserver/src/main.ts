@@ -1,7 +1,8 @@
 /** Defines the `flotilla apiserver` daemon: its flags and how it starts the API server. */
 import type { StatusReport } from '@flotilla/api';
+import { rememberFiles, startPrimary, startWorker } from './server/processes.ts';
 import { apiServerOptionTable, apiServerOptions } from './server/flags.ts';
-import { startApiServer } from './server/start.ts';
+import { type RunningApiServer, startApiServer } from './server/start.ts';
 import { type Clock, OperatingError, type OptionTable } from '@flotilla/base';
 import { type Daemon, daemonMain, logLevelOption, parseLogLevel, tuneForServer } from '@flotilla/base/daemon';
 
@@ -12,6 +13,17 @@ const table = {
     placeholder: 'DIRECTORY',
     help: 'State directory whose kubeconfig /flotilla/status and /metrics/findings use to check the cluster. Default: these paths are not served',
   },
+  processes: {
+    kind: 'integer',
+    min: 1,
+    max: 64,
+    help: 'The number of processes that serve connections. Default: one, and under load up to one for every two cores, at most 8',
+  },
+  'worker-of': {
+    kind: 'string',
+    placeholder: 'HOST:PORT',
+    help: 'Only serve the connections that the parent process accepts there; a busy server starts such workers itself',
+  },
   'log-level': logLevelOption,
 } as const satisfies OptionTable;
 
@@ -19,6 +31,8 @@ const table = {
 export interface ApiServerHost {
   /** The directory with the bundled dashboard. Default: none is served. */
   readonly dashboardDirectory?: string;
+  /** The script that runs `apiserver`, and a file that every upgrade replaces. Default: there is only one process. */
+  readonly program?: { readonly command: string; readonly bundle: string };
   /** Runs the health checks for `--cluster-state-dir`, through the API server at `address`. */
   readonly checkCluster?: (request: CheckRequest) => Promise<StatusReport>;
 }
@@ -33,24 +47,39 @@ export interface CheckRequest {
 /** The watch caches that nobody has used yet are loaded after this delay, so that they don't slow the cluster's start. */
 const cacheWarmUpDelayMs = 15_000;
 
-export function createApiServerDaemon({ checkCluster, dashboardDirectory }: ApiServerHost = {}): Daemon<typeof table> {
+export function createApiServerDaemon(host: ApiServerHost = {}): Daemon<typeof table> {
+  const { checkCluster, dashboardDirectory, program } = host;
   return {
     flags: table,
-    async start(flags, { logger, clock }) {
-      const { 'cluster-state-dir': stateDirectory } = flags;
+    async start(flags, context) {
+      const { clock } = context;
+      const { 'cluster-state-dir': stateDirectory, processes: fixedSize, 'worker-of': primary } = flags;
       if (stateDirectory !== undefined && !checkCluster)
         throw new OperatingError('INVALID_OPTIONS', '--cluster-state-dir needs the flotilla command');
-      const server: Awaited<ReturnType<typeof startApiServer>> = await startApiServer({
+      if ((fixedSize ?? 1) > 1 && !program)
+        throw new OperatingError('INVALID_OPTIONS', '--processes needs the flotilla command');
+      if (primary !== undefined && !process.send)
+        throw new OperatingError('INVALID_OPTIONS', '--worker-of is only for processes that an API server starts');
+      const inputs = [program?.bundle, ...Object.values({ ...flags, 'audit-log-path': undefined }).flat()];
+      const assertUnchanged = rememberFiles(inputs.filter((value) => typeof value === 'string'));
+      const options = {
         ...(await apiServerOptions(flags)),
         flags,
-        cacheWarmUpDelayMs,
+        ...(primary === undefined && { cacheWarmUpDelayMs }),
         ...(dashboardDirectory !== undefined && { dashboardDirectory }),
         checkCluster:
           stateDirectory === undefined
             ? undefined
-            : checkCluster && ((signal) => checkCluster({ stateDirectory, address: server.address, clock, signal })),
-        logger: logger(parseLogLevel(flags['log-level'])),
-      });
+            : checkCluster &&
+              ((signal: AbortSignal) => checkCluster({ stateDirectory, address: server.address, clock, signal })),
+        logger: context.logger(parseLogLevel(flags['log-level'])),
+      };
+      const start = (): Promise<RunningApiServer> => {
+        if (primary !== undefined) return startWorker(options, primary);
+        if (!program || fixedSize === 1) return startApiServer(options);
+        return startPrimary(options, { command: program.command, flags, assertUnchanged, fixedSize }, context);
+      };
+      const server: RunningApiServer = await start();
       const { stopped, accept, address } = server;
       return { stopped, accept, close: () => server.close(), outputs: { apiServerAddress: address } };
     },

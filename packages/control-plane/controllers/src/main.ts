@@ -46,6 +46,7 @@ export const createControllersDaemon = (host: ControllersHost = {}): Daemon<type
       grpcEngine: flags['grpc-engine'],
       fieldManager: 'kube-controller-manager',
       campaigns: true,
+      spreadsWrites: true,
       largeIntegers: 'bigint',
       metrics,
     } as const;

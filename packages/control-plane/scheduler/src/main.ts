@@ -38,6 +38,7 @@ export const daemon: Daemon<typeof table> = {
       grpcEngine: flags['grpc-engine'],
       fieldManager: 'kube-scheduler',
       campaigns: true,
+      spreadsWrites: true,
       metrics,
     } as const;
     const log = logger(parseLogLevel(flags['log-level']));

@@ -246,6 +246,7 @@ export const resourcesService = {
     flotilla.v1.WriteManyResponse,
   ),
   Discover: unaryMethod('/flotilla.v1.Resources/Discover', flotilla.v1.DiscoverRequest, flotilla.v1.DiscoverResponse),
+  Identify: unaryMethod('/flotilla.v1.Resources/Identify', flotilla.v1.IdentifyRequest, flotilla.v1.IdentifyResponse),
 } as const;
 
 /** The methods of Flotilla's `flotilla.v1.Lease` gRPC service, which reuses etcd's lease messages. */

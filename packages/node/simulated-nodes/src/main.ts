@@ -17,6 +17,7 @@ export const daemon: Daemon<typeof table> = {
       kubeconfig: flags.kubeconfig,
       transport: flags['api-transport'],
       fieldManager: 'flotilla-nodes',
+      spreadsWrites: true,
     };
     const templates = file === undefined ? [] : await readSliceTemplates(file);
     return await startWithClient(clientOptions, async (client) => {

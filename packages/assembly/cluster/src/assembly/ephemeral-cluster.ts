@@ -55,7 +55,8 @@ export function ephemeralSpec(options: EphemeralClusterOptions, stateDirectory: 
     machines: [{ name: 'localhost', address: loopback, isAdmin: true, server, simulatedNodes: nodes }],
     store,
     authentication: 'tokens',
-    apiServer: { certSans: [loopback], options: apiServer },
+    // The server shares its thread with the caller, whose load must not start workers.
+    apiServer: { certSans: [loopback], options: { processes: 1, ...apiServer } },
     controllers,
     grpcEngine: 'builtin',
     network: { serviceCidr: '10.96.0.0/12' },

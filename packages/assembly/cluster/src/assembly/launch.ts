@@ -105,7 +105,7 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
   const fd = logFile === undefined ? undefined : openSync(logFile, 'a', 0o600);
   const logger = (level: LogLevel = 'info'): Logger =>
     fd === undefined ? context.logger.child({ source: name }) : createLogger({ component: name, level, fd });
-  const componentContext = { env, clock, logger, shared, onProblem, acceptorOf, setDemand };
+  const componentContext = { env, clock, logger, logFile, shared, onProblem, acceptorOf, setDemand };
   const closing = new AbortController();
   const starting = loadComponent(context.catalog, kind).then(start);
   let started: Started | undefined;

@@ -15,6 +15,7 @@ const checkTimeoutMs = 12_000;
 export function createApiServer(check: ClusterCheck): ReturnType<typeof createApiServerDaemon> {
   return createApiServerDaemon({
     dashboardDirectory: packageFiles.dashboard,
+    program: packageFiles,
     async checkCluster({ stateDirectory, address, ...context }) {
       const { withOwnServer } = await import('./own-server.ts');
       const state = stateDirectoryAt(stateDirectory);

@@ -176,6 +176,11 @@ export interface ApiClientOptions extends RestOnlyOptions {
    * unchanged keeps the stored integer. Writes always accept a `bigint`. Default: `number`.
    */
   readonly largeIntegers?: 'number' | 'bigint' | undefined;
+  /**
+   * Whether a client that writes a lot over gRPC opens a connection to each API server process behind the address, and
+   * spreads its writes over them by the object's key. Default: false.
+   */
+  readonly spreadsWrites?: boolean | undefined;
   /** A metrics callback that is called after each attempt of every call except watches. */
   readonly onCall?: CallObserver | undefined;
 }

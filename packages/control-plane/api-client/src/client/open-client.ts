@@ -1,9 +1,10 @@
 /** Creates clients of an API server, over gRPC or REST. */
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, systemClock } from '@flotilla/base';
 import { aggregatedTransport } from '../transport/aggregated-transport.ts';
 import { grpcTransport } from '../transport/grpc-transport.ts';
 import { withRestoredIntegers } from '../transport/large-integers.ts';
 import { replaceableTransport } from '../transport/replaceable-transport.ts';
+import { spreadTransport } from '../transport/spread-transport.ts';
 import type { Transport } from '../transport/transport.ts';
 import { type ApiClient, type ApiClientTls, type ApiClientOptions, checkOptions, retryingClient } from './client.ts';
 
@@ -49,7 +50,7 @@ function transportOf(options: ApiClientOptions): Transport {
     case 'grpc': {
       const target = url.port === '' ? `${url.hostname}:${tls ? 443 : 80}` : url.host;
       const { credentialPlugin } = options;
-      const grpc = grpcTransport({
+      const settings = {
         target,
         credentialPlugin,
         engine,
@@ -58,8 +59,10 @@ function transportOf(options: ApiClientOptions): Transport {
         metadata,
         timeoutMs,
         largeIntegers: options.largeIntegers,
-      });
-      return withRestoredIntegers(aggregatedTransport(grpc, openRest, { fallsBack: transport === 'auto' }));
+      };
+      const open = (): Transport =>
+        aggregatedTransport(grpcTransport(settings), openRest, { fallsBack: transport === 'auto' });
+      return withRestoredIntegers(options.spreadsWrites ? spreadTransport(open, systemClock) : open());
     }
     case 'rest':
       return withRestoredIntegers(openRest());

@@ -57,7 +57,7 @@ export function parseLeaseSeconds(flags: OptionValues<typeof leaseDurationFlag>)
   return ms === undefined ? undefined : Math.ceil(ms / 1_000);
 }
 
-export interface ClientOptions extends Pick<ApiClientOptions, 'largeIntegers'> {
+export interface ClientOptions extends Pick<ApiClientOptions, 'largeIntegers' | 'spreadsWrites'> {
   readonly kubeconfig: string | undefined;
   readonly impersonatedUser?: string | undefined;
   readonly transport: string;
@@ -88,6 +88,7 @@ export async function startWithClient(
     campaigns,
     metrics,
     largeIntegers,
+    spreadsWrites,
   }: ClientOptions,
   start: (client: ApiClient, options: ApiClientOptions) => Promise<StartedDaemon>,
 ): Promise<StartedDaemon> {
@@ -100,6 +101,7 @@ export async function startWithClient(
     grpcEngine: grpcEngine === 'grpc-js' ? grpcEngine : 'builtin',
     fieldManager,
     largeIntegers,
+    spreadsWrites,
     onCall: callObserver(fieldManager, metrics && clientMetrics(metrics, server.server)),
   } as const;
   return startOwning(

@@ -12,7 +12,7 @@ import { type Transport, type Write, writeAlone } from './transport.ts';
  */
 const writesMax = 32;
 /**
- * The maximum number of calls in flight for each combination of verb and resource. With two, the next call is already
+ * The maximum number of calls in flight for each verb, resource and connection. With two, the next call is already
  * in transit while the server processes the current one.
  */
 const callsMax = 2;
@@ -24,7 +24,7 @@ interface Waiting {
 }
 
 /**
- * The queue of writes that have the same verb and the same resource or subresource. Only such writes can be batched
+ * The queue of writes that have the same verb, resource or subresource, and connection. Only such writes can be batched
  * into one call.
  */
 interface Lane {
@@ -70,7 +70,7 @@ export function withBatchedWrites(transport: Transport): Transport {
   const enqueue = (write: Write): Promise<unknown> =>
     new Promise((resolve, reject) => {
       const { group, resource, subresource = '' } = write.ref;
-      const key = `${write.verb} ${group}/${resource}/${subresource}`;
+      const key = `${write.verb} ${group}/${resource}/${subresource} ${transport.routeOf?.(write)}`;
       const lane = lanes.get(key) ?? { waiting: [], calls: 0, isPlanned: false };
       lanes.set(key, lane);
       lane.waiting.push({ write, resolve, reject });

@@ -107,6 +107,7 @@ export function grpcTransport(settings: GrpcTransportOptions): Transport {
       const { documents } = await calls.unary(options, true, (rpc) => resources.Discover({}, rpc));
       return documents.map((document) => parseJson(document));
     },
+    identify: async (options) => (await calls.unary(options, true, (rpc) => resources.Identify({}, rpc))).process,
     async get(ref, options) {
       const request = { ref: wireRef(ref), resource_version: options.resourceVersion ?? '' };
       const { object } = await calls.unary(options, true, (rpc) => resources.Get(request, rpc));

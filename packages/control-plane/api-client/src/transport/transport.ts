@@ -227,6 +227,10 @@ export interface Transport {
    */
   post?(path: string, body: Uint8Array, options: CallOptions): AsyncIterable<Buffer>;
   /** Cancels all calls and closes the connections. */
+  /** Returns the ID of the API server process that serves this connection. Only gRPC has this call. */
+  identify?(options: CallOptions): Promise<string>;
+  /** Returns the number of the connection that a write would take. The writes of a batch should have the same. */
+  routeOf?(write: Write): number;
   close(): void;
 }
 

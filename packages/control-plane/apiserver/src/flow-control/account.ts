@@ -14,6 +14,8 @@ export interface Payers {
   readonly flow: Flow;
   /** The name under which the user is limited. */
   readonly owner: string;
+  /** This process's fraction of the user's limit. */
+  readonly share: number;
 }
 
 export class Account {
@@ -28,11 +30,11 @@ export class Account {
   /** Returns true if the request may hold `bytes` more. */
   admits(bytes: number): boolean {
     if (!this.#payers || bytes <= 0 || this.#bytes + bytes <= smallBytes) return true;
-    const { memory, level, flow, owner } = this.#payers;
+    const { memory, level, flow, owner, share } = this.#payers;
     if (level.heldBytes - this.#bytes < levelLeastBytes) return true;
     const own = level.heldBy.get(owner) ?? 0;
     const isByUser = flow.schema.spec.distinguisherMethod?.type === 'ByUser';
-    const fitsUser = !isByUser || own - this.#bytes <= smallBytes || own + bytes <= userMaxBytes;
+    const fitsUser = !isByUser || own - this.#bytes <= smallBytes || own + bytes <= userMaxBytes * share;
     return fitsUser && memory.fitsMessage(bytes);
   }
 

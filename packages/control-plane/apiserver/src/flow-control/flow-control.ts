@@ -5,7 +5,8 @@
  * borrowing requests finish.
  *
  * If a level's flows are distinguished by user, one user may occupy only a part of its seats. Otherwise a client that
- * sends incomplete requests or does not read its responses could occupy all of them.
+ * sends incomplete requests or does not read its responses could occupy all of them. If the API server has several
+ * processes, each grants its fraction of every limit on a user.
  */
 import type { FlowSchema, PriorityLevelConfiguration } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
@@ -15,6 +16,7 @@ import { type User, limitedName } from '../request/user.ts';
 import { Account } from './account.ts';
 import type { Flow } from './classify.ts';
 import { ClientMemory } from '../request/client-memory.ts';
+import type { ProcessGroup } from '../processes/group.ts';
 import { HeartbeatBatcher } from './heartbeats.ts';
 import { type LevelSet, createLevelSet } from './level-set.ts';
 import { type RejectionReason, flowMetrics } from './metrics.ts';
@@ -41,6 +43,8 @@ export interface FlowControl {
   readonly heartbeats: HeartbeatBatcher;
   readonly pacer: TurnPacer;
   readonly memory: ClientMemory;
+  /** Returns the number of processes that share each user's limits. */
+  readonly processCount: () => number;
   /**
    * Acquires a seat for a request, queuing the request if no seat is free.
    * @throws ApiError TooManyRequests if the request is rejected.
@@ -59,6 +63,7 @@ export interface FlowControlOptions {
   readonly clock: Clock;
   readonly metrics?: Metrics;
   readonly memory?: ClientMemory;
+  readonly processes?: Pick<ProcessGroup, 'size' | 'onRequest'> | undefined;
 }
 
 const userShare = 0.25;
@@ -66,7 +71,8 @@ const userShare = 0.25;
 const expectedMs = 5;
 
 export function createFlowControl(options: FlowControlOptions): FlowControl {
-  const { seats, maxWaitMs, clock, memory = new ClientMemory(clock) } = options;
+  const { seats, maxWaitMs, clock, memory = new ClientMemory(clock), processes } = options;
+  const processCount = (): number => processes?.size() ?? 1;
   const { levels, classify, configure, fits, letIn } = createLevelSet(seats);
   const inFlight = { reading: 0, mutating: 0 };
   const metrics = flowMetrics(options.metrics ?? new Metrics(), { levels, inFlight });
@@ -114,7 +120,10 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
     heartbeats: new HeartbeatBatcher(clock),
     pacer: new TurnPacer(clock),
     memory,
+    processCount,
     enter(request, signal) {
+      processes?.onRequest?.();
+      const share = 1 / processCount();
       const flow = classify(request.user, request.attributes);
       const level = flow && levels.get(flow.schema.spec.priorityLevelConfiguration.name);
       if (!flow || !level) throw tooMany();
@@ -124,15 +133,14 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
       // use up that user's limit.
       const owner = limitedName(request.user.name);
       const isOverExempt =
-        level.isExempt && request.attributes.type === 'resource' && (level.takenBy.get(owner) ?? 0) >= seats;
-      const account = new Account({ memory, level, flow, owner });
+        level.isExempt && request.attributes.type === 'resource' && (level.takenBy.get(owner) ?? 0) >= seats * share;
+      const account = new Account({ memory, level, flow, owner, share });
       const { user, attributes, isMutating, bodyBytes = 0 } = request;
       if (isOverExempt || !account.admits(bodyBytes)) throw rejection(flow, 'concurrency-limit');
       account.add(bodyBytes);
       const width = level.isExempt ? request.width : Math.min(request.width, Math.max(1, level.nominal));
-      const sized = { user, attributes, isMutating, width, account };
-      const isFree =
-        level.isExempt || (level.line.length === 0 && fits(level, width) && mayHave(level, flow, user, width));
+      const sized = { user, attributes, isMutating, width, account, share };
+      const isFree = level.isExempt || (level.line.length === 0 && fits(level, width) && mayHave(level, flow, sized));
       return isFree ? seatIn(level, flow, sized) : waitForSeat(seating, level, flow, sized, signal);
     },
     configure(configurations, schemas) {
@@ -147,6 +155,8 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
 
 interface SizedRequest extends FlowRequest {
   readonly account: Account;
+  /** This process's fraction of the user's limits. */
+  readonly share: number;
 }
 
 /** The parts of a server's flow control that a waiting request needs. */
@@ -172,7 +182,7 @@ function waitForSeat(
     const waiting: Waiting = {
       flow: `${flow.schema.metadata.name} ${flow.distinguisher}`,
       width: request.width,
-      mayBegin: () => mayHave(level, flow, request.user, request.width),
+      mayBegin: () => mayHave(level, flow, request),
       begin(queue) {
         end();
         resolve(seatIn(level, flow, request, queue));
@@ -207,10 +217,10 @@ function waitForSeat(
  * Returns true if a user may occupy `width` more seats of a level. If flows are distinguished by user, a user gets at
  * most `userShare` of the level's seats, but can always run one request.
  */
-function mayHave(level: PriorityLevel, { schema }: Flow, user: User, width: number): boolean {
+function mayHave(level: PriorityLevel, { schema }: Flow, { user, width, share }: SizedRequest): boolean {
   if (schema.spec.distinguisherMethod?.type !== 'ByUser') return true;
   const own = level.takenBy.get(limitedName(user.name)) ?? 0;
-  return own === 0 || own + width <= Math.max(1, Math.floor(level.nominal * userShare));
+  return own === 0 || own + width <= Math.max(1, Math.floor(level.nominal * userShare * share));
 }
 
 function headersOf({ schema }: Flow, { uid }: PriorityLevel): Seat['headers'] {

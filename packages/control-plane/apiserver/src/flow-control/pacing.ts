@@ -93,8 +93,9 @@ export class TurnPacer {
   /**
    * Wraps the TLS server's current `connection` listeners, so that each new connection is queued before its handshake
    * starts.
+   * @param divert is offered each connection with its first bytes, and resolves to true if it has taken it
    */
-  paceHandshakes(server: Server): void {
+  paceHandshakes(server: Server, divert?: (socket: Socket, hello: Buffer) => Promise<boolean> | false): void {
     const listeners = server.listeners('connection') as ((this: Server, socket: Socket) => void)[];
     server.removeAllListeners('connection').on('connection', (socket: Socket) => {
       this.#hasAccepted = true;
@@ -112,8 +113,13 @@ export class TurnPacer {
           for (const listener of listeners) listener.call(server, socket);
         };
         const [size, handshake] = [hello.length, { begin, drop }];
-        this.#queueHandshake(size, handshake);
-        socket.once('close', () => this.#withdrawHandshake(size, handshake));
+        const queue = (): void => {
+          this.#queueHandshake(size, handshake);
+          socket.once('close', () => this.#withdrawHandshake(size, handshake));
+        };
+        const diverted = divert?.(socket, hello) ?? false;
+        if (diverted === false) queue();
+        else void diverted.then((isTaken) => isTaken || socket.destroyed || queue());
       });
     });
   }

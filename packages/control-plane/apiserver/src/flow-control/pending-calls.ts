@@ -40,7 +40,8 @@ function poolOf({ name, groups }: User): Pool {
   return isControlPlane ? 'controlPlane' : 'others';
 }
 
-export function createPendingCalls(): PendingCalls {
+/** @param processCount returns the number of processes that share each user's limit */
+export function createPendingCalls(processCount = (): number => 1): PendingCalls {
   const counts = new Map<string, number>();
   const change = (keys: readonly string[], by: 1 | -1): void => {
     for (const key of keys) {
@@ -55,7 +56,7 @@ export function createPendingCalls(): PendingCalls {
       const [pool, name] = caller instanceof Promise ? (['unverified', ''] as const) : [poolOf(caller), caller.name];
       let keys = keysOf(pool, name);
       const [all = 0, own = 0] = keys.map((key) => counts.get(key) ?? 0);
-      if (all >= limits[pool].all || own >= limits[pool].each) throw tooMany();
+      if (all >= limits[pool].all || own >= limits[pool].each / processCount()) throw tooMany();
       change(keys, 1);
       const moveTo = (others: readonly string[]): void => {
         if (keys.length === 0) return;

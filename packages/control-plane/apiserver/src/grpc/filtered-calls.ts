@@ -56,7 +56,7 @@ interface OpenCall {
 export class FilteredCalls {
   readonly #filters: Filters;
   readonly #onBug: (error: unknown) => void;
-  readonly #pending = createPendingCalls();
+  readonly #pending = createPendingCalls(() => this.#filters.flow.processCount());
   readonly #open = new WeakMap<CallContext, OpenCall>();
 
   /**

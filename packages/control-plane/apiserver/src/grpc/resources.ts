@@ -2,6 +2,7 @@
  * The gRPC service `flotilla.v1.Resources`, which offers the API verbs with the same objects, options and errors as the
  * REST API.
  */
+import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import {
   type GroupDiscovery,
@@ -59,6 +60,8 @@ export interface ResourcesService extends ServedResources {
 
 export function resourcesHandlers(service: ResourcesService): Handlers<typeof resourcesService> {
   const [listOnly, listAndBookmark] = [unary(service, 'list', list), unary(service, 'list', listWithBookmarks)];
+  const identity = { process: randomUUID() };
+  const discovery = { verb: 'get', path: '/apis' };
   return {
     Get: unary(service, 'get', get),
     List: (message, context) =>
@@ -72,7 +75,8 @@ export function resourcesHandlers(service: ResourcesService): Handlers<typeof re
     PatchMany: many(service, 'patch', patch),
     Delete: unary(service, 'delete', remove),
     DeleteMany: many(service, 'delete', remove),
-    Discover: (_, context) => service.calls.unary(context, { verb: 'get', path: '/apis' }, () => discover(service)),
+    Discover: (_, context) => service.calls.unary(context, discovery, () => discover(service)),
+    Identify: (_, context) => service.calls.unary(context, discovery, () => identity),
   };
 }
 

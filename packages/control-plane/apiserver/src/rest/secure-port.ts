@@ -1,8 +1,9 @@
 /** Opens the API server's TLS port, which serves REST over HTTP/2 or HTTP/1.1, and gRPC over HTTP/2. */
-import type { IncomingHttpHeaders, Server as HttpServer } from 'node:http';
+import type { IncomingHttpHeaders, IncomingMessage, Server as HttpServer, ServerResponse } from 'node:http';
 import { type Server, createServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import type { PeerCertificate, TLSSocket } from 'node:tls';
+import { joinHostPort } from '@flotilla/api/urls';
 import {
   type Logger,
   OperatingError,
@@ -21,6 +22,8 @@ import {
 } from '@flotilla/wire';
 import type { TurnPacer } from '../flow-control/pacing.ts';
 import { connectionsTakenOver } from '../http/upgrade.ts';
+import type { GroupMember, ProcessGroup } from '../processes/group.ts';
+import { isWholeClientHello } from './client-hello.ts';
 import { streamsOverWebSockets } from './websocket.ts';
 
 export interface SecurePortOptions {
@@ -44,10 +47,11 @@ export interface SecurePortOptions {
   readonly http2: RpcServer;
   /** Decides when each TLS handshake begins. */
   readonly pacer: TurnPacer;
+  readonly processes: ProcessGroup | undefined;
   readonly logger: Logger;
 }
 
-export interface SecurePort {
+export interface SecurePort extends Pick<GroupMember, 'countConnections' | 'shedConnections'> {
   /** The address that the port listens on, as `host:port`. */
   readonly address: string;
   /**
@@ -93,7 +97,12 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
     },
     options.listener,
   );
-  options.pacer.paceHandshakes(server);
+  const { processes } = options;
+  const limitsOfSockets = new WeakMap<Socket, number | undefined>();
+  options.pacer.paceHandshakes(server, (socket, received) => {
+    if (!processes?.handOver || !isWholeClientHello(received)) return false;
+    return processes.handOver(socket, { received, maxPerClient: limitsOfSockets.get(socket) });
+  });
   const connections = limitConnections(server, { name: 'API server', logger: options.logger });
   // Node's own listener assumes HTTP/1.1, so it gets only the connections that did not negotiate h2.
   const http1 = server.listeners('secureConnection') as ((this: HttpServer, socket: TLSSocket) => void)[];
@@ -108,6 +117,7 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
     if (socket.alpnProtocol !== 'h2') for (const listener of http1) listener.call(server, socket);
     else options.http2.accept(socket, socket.authorized ? undefined : limitsWithoutCertificate);
   });
+  const endKeepAlive = createKeepAliveEnder(server);
   const takeOver = connectionsTakenOver(options.listener, options.isAggregated);
   const stream = streamsOverWebSockets(options.listener);
   const upgrade: UpgradeListener = (request, ...rest) => {
@@ -126,16 +136,25 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
   server.requestTimeout = 60_000;
   server.headersTimeout = 30_000;
   server.keepAliveTimeout = 75_000;
-  await listen(server, options);
-  const { address, port } = server.address() as AddressInfo;
+  // A worker doesn't listen, but Node enforces the timeouts only after this event.
+  if (processes?.primary) server.emit('listening');
+  let isOpen = true;
 
   return {
-    address: address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`,
-    accept(socket, limits) {
-      if (server.listening) connections.adopt(socket, limits);
-      return server.listening;
+    address: processes?.primary?.address ?? (await listen(server, options)),
+    accept(socket, { maxPerClient }) {
+      if (!isOpen) return false;
+      limitsOfSockets.set(socket, maxPerClient);
+      connections.adopt(socket, { maxPerClient: maxPerClient && Math.ceil(maxPerClient / (processes?.size() ?? 1)) });
+      return true;
+    },
+    countConnections: connections.count,
+    shedConnections(protocols) {
+      endKeepAlive();
+      if (protocols === 'all') options.http2.shutDownConnections?.();
     },
     async close(graceMs) {
+      isOpen = false;
       server.close();
       const drained = options.http2.close(graceMs);
       server.closeIdleConnections();
@@ -163,7 +182,18 @@ function closeOnceValid(socket: TLSSocket, certificate: PeerCertificate): void {
   socket.once('close', () => timer.cancel());
 }
 
-function listen(server: Server, { bindAddress, port }: SecurePortOptions): Promise<void> {
+/** Returns a function after whose call each open HTTP/1.1 connection ends with its next response. */
+function createKeepAliveEnder(server: Server): () => void {
+  let lasting = new WeakSet<Socket>();
+  server.prependListener('secureConnection', (socket: TLSSocket) => lasting.add(socket));
+  server.prependListener('request', ({ socket }: IncomingMessage, response: ServerResponse) => {
+    if (!lasting.has(socket)) response.setHeader('connection', 'close');
+  });
+  return () => void (lasting = new WeakSet());
+}
+
+/** Resolves to the `host:port` that the server has bound. */
+function listen(server: Server, { bindAddress, port }: SecurePortOptions): Promise<string> {
   return new Promise((resolve, reject) => {
     const onError = (error: Error): void => {
       reject(
@@ -175,7 +205,8 @@ function listen(server: Server, { bindAddress, port }: SecurePortOptions): Promi
     server.once('error', onError);
     server.listen(port, bindAddress, apiListenBacklog, () => {
       server.off('error', onError);
-      resolve();
+      const bound = server.address() as AddressInfo;
+      resolve(joinHostPort({ host: bound.address, port: bound.port }));
     });
   });
 }

@@ -82,7 +82,7 @@ export function startControllers(core: Core, options: ApiServerOptions): void {
     tasks.run(`static manifests of ${manifests.plugin}`, (signal) => followStaticManifests(manifests, core, signal));
   if (intervalMs > 0) tasks.run('compactor', (signal) => runCompactor({ client, clock, logger, intervalMs }, signal));
   if (legacyUses) tasks.run('legacy token tracking', () => legacyUses.run(common));
-  if (advertised && range) {
+  if (advertised && range && !options.processes?.primary) {
     tasks.run('kubernetes Service', () =>
       advertiseServer({
         ...common,

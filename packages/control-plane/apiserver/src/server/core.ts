@@ -125,6 +125,7 @@ export function startCore(options: ApiServerOptions, address: () => string): Cor
     clock: settings.clock,
     metrics: settings.metrics,
     memory: settings.memory,
+    processes: options.processes,
   });
 
   const tasks = createTaskGroup();

@@ -13,6 +13,7 @@ import type { AuditPolicy } from '../audit/policy.ts';
 import type { AccessOptions } from './access.ts';
 import type { ClusterDial } from '../egress/dial.ts';
 import type { EncryptionRules } from '../encryption/configuration.ts';
+import type { ProcessGroup } from '../processes/group.ts';
 import type { KubeletTls } from '../subresources/kubelet-access.ts';
 
 /** The options of an API server. All certificates and keys are in PEM format. */
@@ -95,6 +96,8 @@ export interface ApiServerOptions extends AccessOptions {
   readonly sharedImagesDirectory?: string | undefined;
   /** The flags that `/flagz` lists. Default: none. */
   readonly flags?: FlagValues;
+  /** The other processes of this server. Default: it has only this one. */
+  readonly processes?: ProcessGroup;
   /** Aborts the server's startup while it is waiting for the store. */
   readonly signal?: AbortSignal;
   readonly clock?: Clock;

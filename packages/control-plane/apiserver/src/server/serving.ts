@@ -5,7 +5,7 @@
 import { setMaxListeners } from 'node:events';
 import { apiServiceName, gitVersion } from '@flotilla/api';
 import { isLoopbackAddress } from '@flotilla/base';
-import { buildInfo, processMetrics } from '@flotilla/base/metrics';
+import { Metrics, buildInfo, processMetrics } from '@flotilla/base/metrics';
 import {
   type HttpHandler,
   type RpcServer,
@@ -18,7 +18,7 @@ import {
 } from '@flotilla/wire';
 import { disabledAddon } from '../admission/plugins/disabled-addons.ts';
 import { createAuditor } from '../audit/auditor.ts';
-import { openAuditLog } from '../audit/log-file.ts';
+import { type AuditLog, openAuditLog } from '../audit/log-file.ts';
 import { storeMembers } from '../dashboard/store-members.ts';
 import { liveDocuments } from '../discovery/documents.ts';
 import { createHealth } from '../discovery/health.ts';
@@ -30,6 +30,7 @@ import { electionHandlers } from '../grpc/election-service.ts';
 import { FilteredCalls } from '../grpc/filtered-calls.ts';
 import { leaseHandlers } from '../grpc/lease-service.ts';
 import { resourcesHandlers } from '../grpc/resources.ts';
+import type { GroupMember } from '../processes/group.ts';
 import { aggregatedPath } from '../rest/aggregated-routes.ts';
 import { knownHosts } from '../rest/known-hosts.ts';
 import { createListener } from '../rest/listener.ts';
@@ -56,6 +57,7 @@ import type { ApiServerOptions } from './options.ts';
 import { readinessChecks } from './readiness.ts';
 
 export interface Serving extends Pick<SecurePort, 'address' | 'accept'> {
+  readonly member: GroupMember;
   close(): Promise<void>;
 }
 
@@ -78,8 +80,10 @@ export async function startServing(core: Core, options: ApiServerOptions): Promi
   // Disable the listener limit warning, because many concurrent requests may listen to this signal.
   setMaxListeners(0, stopping.signal);
   metrics.collect(() => [...processMetrics(), buildInfo(gitVersion)]);
-  metrics.collect(storageMetrics({ client: core.rawClient, kinds, clock }));
-  const filters = createFilters(core, options);
+  const { audit, processes } = options;
+  if (!processes?.primary) metrics.collect(storageMetrics({ client: core.rawClient, kinds, clock }));
+  const auditLog = audit && (processes?.primary?.auditLog ?? openAuditLog(audit.log, { clock, logger }));
+  const filters = createFilters(core, options, auditLog);
   const subresources = openSubresources(core, options);
   const pipeline = { filters, dispatch: subresources.dispatch };
   const rest = restHandler(core, options, { ...pipeline, signal: stopping.signal });
@@ -99,6 +103,7 @@ export async function startServing(core: Core, options: ApiServerOptions): Promi
     },
     listener: rest,
     pacer: core.flow.pacer,
+    processes,
     http2: grpcServer(core, pipeline, rest),
     isAggregated: (path) => aggregatedPath(aggregation, path) !== undefined,
     logger,
@@ -109,6 +114,12 @@ export async function startServing(core: Core, options: ApiServerOptions): Promi
   return {
     address: port.address,
     accept: port.accept,
+    member: {
+      metrics: () => metrics.collected(),
+      writeAuditLine: (line) => auditLog?.write(line),
+      countConnections: port.countConnections,
+      shedConnections: port.shedConnections,
+    },
     async close() {
       stopping.abort();
       // Closing the caches ends all watches, so that their connections can drain.
@@ -119,10 +130,10 @@ export async function startServing(core: Core, options: ApiServerOptions): Promi
   };
 }
 
-function createFilters({ access, flow, metrics, clock, logger }: Core, { audit }: ApiServerOptions): Filters {
+function createFilters({ access, flow, metrics, clock }: Core, { audit }: ApiServerOptions, log?: AuditLog): Filters {
   return {
     authenticator: access.authenticator,
-    auditor: audit && createAuditor(audit.policy, openAuditLog(audit.log, { clock, logger }), clock),
+    auditor: audit && log && createAuditor(audit.policy, log, clock),
     flow,
     authorizer: access.authorizer,
     metrics: createRequestMetrics(metrics),
@@ -173,6 +184,8 @@ function restHandler(
 ): HttpHandler {
   const { tlsCert, dashboardDirectory, serverKeys, sharedImagesDirectory, checkCluster } = options;
   const { kinds, registry, access, aggregation: aggregated, address, requestTimeoutMs, clock, logger } = core;
+  const metrics = new Metrics();
+  metrics.collect(() => options.processes?.metrics() ?? core.metrics.collected());
   const route = createRouter({
     kinds,
     count: (kind) => registry.count(kind),
@@ -184,7 +197,7 @@ function restHandler(
     tokenDocuments: access.tokenDocuments,
     serverKeys: serverKeys && serverKeysHandler(serverKeys, { registry, objects: access.objects }),
     sharedImages: sharedImagesDirectory === undefined ? undefined : sharedImagesHandler(sharedImagesDirectory),
-    metrics: core.metrics,
+    metrics,
     flags: options.flags ?? {},
     dashboard:
       dashboardDirectory === undefined

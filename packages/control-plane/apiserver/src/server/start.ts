@@ -1,4 +1,5 @@
 /** Starts and stops the API server. Its parts are started in order and stopped in reverse order. */
+import { pods } from '@flotilla/api';
 import { joinHostPort } from '@flotilla/api/urls';
 import type { Running } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
@@ -8,7 +9,7 @@ import { startCore } from './core.ts';
 import type { ApiServerOptions } from './options.ts';
 import { type Serving, startServing } from './serving.ts';
 
-export interface RunningApiServer extends Running, Pick<Serving, 'accept'> {
+export interface RunningApiServer extends Running, Pick<Serving, 'accept' | 'member'> {
   /** The `host:port` on which the server serves REST and gRPC, both over TLS. */
   readonly address: string;
   readonly metrics: Metrics;
@@ -33,14 +34,23 @@ export async function startApiServer(options: ApiServerOptions): Promise<Running
   try {
     serving = await startServing(core, options);
     await bootstrapSystemObjects(core, options.signal);
+    // A worker would otherwise hold up requests that the other processes can answer at once.
+    if (options.processes?.primary) await core.caches.of(pods.resource).ready();
   } catch (error) {
     await stop();
     throw error;
   }
   startControllers(core, options);
 
-  const { address, accept } = serving;
+  const { address, accept, member } = serving;
   core.logger.info('serving', { address });
   let stopping: Promise<void> | undefined;
-  return { address, accept, metrics: core.metrics, stopped: core.tasks.stopped, close: () => (stopping ??= stop()) };
+  return {
+    address,
+    accept,
+    member,
+    metrics: core.metrics,
+    stopped: core.tasks.stopped,
+    close: () => (stopping ??= stop()),
+  };
 }

@@ -203,3 +203,33 @@ t.test('gRPC calls that a tenant never completes block neither the control plane
   t.doesNotThrow(() => pending.add(account('shop', 'web').user));
   t.doesNotThrow(() => pending.add(Promise.resolve(account('kube-system', 'job-controller').user)));
 });
+
+t.test("the processes of an API server together grant no more than a user's limits", async (t) => {
+  const grantedBy = async (size: number) => {
+    const create = () =>
+      createFlowControl({ seats: 600, maxWaitMs: 15_000, clock: createManualClock(), processes: { size: () => size } });
+    const countUntilRefused = async (add: () => unknown): Promise<number> => {
+      for (let count = 0; ; count++) {
+        try {
+          await add();
+        } catch {
+          return count;
+        }
+      }
+    };
+    const [seated, holding, pending] = [create(), create(), createPendingCalls(() => size)];
+    const entered = Array.from({ length: 100 }, () => enter(seated, request('jane', [], lists)));
+    await turn();
+    const holders = [await holding.enter(request('jane', [], lists), never)];
+    holders.push(await holding.enter(request('jane', [], lists), never));
+    holders[0]?.hold(8 << 20);
+    return [
+      entered.filter(({ seat }) => seat).length,
+      await countUntilRefused(() => holders[1]?.hold(8 << 20)),
+      await countUntilRefused(() => pending.add(request('jane', [], lists).user)),
+    ];
+  };
+  const [alone, shared] = [await grantedBy(1), await grantedBy(4)];
+  for (const [index, limit] of alone.entries())
+    t.ok(Number(shared[index]) > 0 && 4 * Number(shared[index]) <= limit, `4 × ${shared[index]} of ${limit}`);
+});

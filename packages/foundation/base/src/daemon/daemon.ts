@@ -32,6 +32,8 @@ export interface DaemonContext {
   readonly clock: Clock;
   /** Creates the component's logger. Default level: `info`. */
   readonly logger: (level?: LogLevel) => Logger;
+  /** The file to which the logger appends. Default: it writes to the output of this process. */
+  readonly logFile?: string | undefined;
   /**
    * Makes the supervisor start or stop a daemon that runs on demand. The request stays in effect even after the
    * component that made it has stopped.

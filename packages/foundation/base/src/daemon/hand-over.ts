@@ -1,6 +1,9 @@
 /**
  * Passes accepted connections from the supervisor to a daemon over their IPC channel. The daemon acknowledges each
  * message, in order.
+ *
+ * A process that has begun to read from a socket can't stop that without closing it. Such a socket is passed in two
+ * steps, while its client waits for an answer: the daemon holds it back until the sender has closed its own descriptor.
  */
 import { Socket } from 'node:net';
 import { type Clock } from '../time/clock.ts';
@@ -26,6 +29,8 @@ interface ConnectionDetails {
   readonly maxPerClient?: number | undefined;
   /** Tells a server that also speaks plain HTTP that the connection came to a port for TLS. */
   readonly isTls?: boolean;
+  /** The bytes that the sender has already read. The client must send nothing more until it gets an answer. */
+  readonly received?: Buffer;
 }
 
 /**
@@ -68,12 +73,14 @@ export function createChildAcceptor(child: ChildProcess, clock: Clock): Acceptor
   const ping = (): Promise<boolean> => ask({ type: 'ping' });
   return {
     ping,
-    async accept(socket, details) {
+    async accept(socket, { received, ...details }) {
       const lossCheck = clock.after(lossCheckMs, () => void ping());
-      const isAccepted = await ask({ type: 'connection', ...details }, socket);
+      const held = nextId;
+      const isAccepted = await ask({ type: 'connection', ...details, received: received?.toString('base64') }, socket);
       lossCheck.cancel();
       // This closes only the supervisor's file descriptor. The connection stays open in the daemon.
       if (isAccepted) socket.destroy();
+      if (isAccepted && received) await ask({ type: 'release', held });
       return isAccepted;
     },
   };
@@ -84,12 +91,22 @@ export function createChildAcceptor(child: ChildProcess, clock: Clock): Acceptor
  * can safely pass an unacknowledged socket to another daemon.
  */
 export function acceptFromSupervisor(accept: Accept): void {
+  const heldBack = new Map<unknown, () => void>();
+  const holdBack = (id: unknown, socket: Socket, received: string, details: ConnectionDetails): true => {
+    socket.on('error', () => socket.destroy()).unshift(Buffer.from(received, 'base64'));
+    heldBack.set(id, () => void (socket.destroyed || accept(socket, details) || socket.destroy()));
+    return true;
+  };
   process.on('message', (value, handle) => {
     if (!isRecord(value) || value['id'] === undefined) return;
-    const { type, id, maxPerClient, isTls } = value;
+    const { type, id, maxPerClient, isTls, received, held } = value;
+    heldBack.get(held)?.();
+    heldBack.delete(held);
     const socket = handle instanceof Socket ? handle : undefined;
     const details = { ...(typeof maxPerClient === 'number' && { maxPerClient }), ...(isTls === true && { isTls }) };
-    const isAccepted = socket ? accept(socket, details) : type === 'ping';
+    const take = (one: Socket): boolean =>
+      typeof received === 'string' ? holdBack(id, one, received, details) : accept(one, details);
+    const isAccepted = socket ? take(socket) : type === 'ping';
     if (!isAccepted) socket?.destroy();
     // Send errors are ignored, because the `disconnect` event already reports that the supervisor has exited.
     process.send?.({ type: 'answer', id, isAccepted }, undefined, {}, () => undefined);

@@ -18,6 +18,7 @@ export {
   daemonArguments,
   startSupervisedProcess,
 } from './supervised-process.ts';
+export { type ProcessCalls, createProcessCalls } from './process-calls.ts';
 export { type Acceptor, acceptFromSupervisor } from './hand-over.ts';
 export {
   hostEnvironment,

@@ -78,6 +78,8 @@ export interface SupervisedProcess {
   readonly acceptor: Acceptor | undefined;
   /** Resolves when the process first becomes ready; rejects with `COMPONENT_FAILED` if it never will. */
   readonly ready: Promise<void>;
+  /** Sends a message over the IPC channel, if the process is running. */
+  send(message: object): void;
   /** Sends SIGTERM, and kills the process if it is still running after `graceMs`. Idempotent. */
   close(graceMs: number): Promise<void>;
 }
@@ -89,6 +91,8 @@ export interface SupervisedProcessOptions {
   readonly onEvent: (event: ProcessEvent) => void;
   /** Called when a component in the child process asks for an on-demand daemon to be started or stopped. */
   readonly setDemand?: ((demand: Demand) => void) | undefined;
+  /** Called with every message of the child process. */
+  readonly onMessage?: (message: unknown) => void;
   /** Whether the process is restarted when it exits. Default: true. */
   readonly restart?: boolean;
   /** Whether the process is restarted even if it exits before it has ever been ready. Default: false. */
@@ -134,6 +138,7 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
     child = running;
     acceptor = createChildAcceptor(running, clock);
     running.on('message', (value) => {
+      options.onMessage?.(value);
       const { type, message, kind, isNeeded } = isRecord(value) ? value : {};
       if (type === 'demand') options.setDemand?.({ kind: String(kind), isNeeded: isNeeded === true });
       if (type === 'failed') reason = String(message);
@@ -214,6 +219,8 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
       return state === 'ready' ? acceptor : undefined;
     },
     ready,
+    // Send errors are ignored, because they only mean that the child is exiting.
+    send: (message) => void (child?.connected && child.send(message, () => undefined)),
     async close(graceMs) {
       again?.cancel();
       if (state !== 'failed') state = 'stopped';

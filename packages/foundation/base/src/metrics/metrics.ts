@@ -180,17 +180,18 @@ export class Metrics {
 
   /** Returns all metrics in the Prometheus text format. Rejects if any collector fails. */
   async text(): Promise<string> {
-    return (await this.#collected())
+    return (await this.collected())
       .map((metric) => formatExposition([metric], this.#layout))
       .join(this.#layout.metricSeparator);
   }
 
   /** Returns all metrics in the Prometheus protobuf format. Rejects if any collector fails. */
   async protobuf(): Promise<Buffer> {
-    return formatProtobufExposition(await this.#collected());
+    return formatProtobufExposition(await this.collected());
   }
 
-  async #collected(): Promise<readonly Metric[]> {
+  /** Returns the current samples of all metrics. Rejects if any collector fails. */
+  async collected(): Promise<readonly Metric[]> {
     return (await Promise.all(this.#collectors.map(async (collect) => collect()))).flat();
   }
 

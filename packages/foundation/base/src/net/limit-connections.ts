@@ -47,6 +47,7 @@ export interface LimitedConnections {
    * connections that another listener handed over through `adopt`.
    */
   closed(): Promise<void>;
+  count(): number;
   destroyAll(): void;
 }
 
@@ -108,6 +109,7 @@ export function limitConnections(server: Server, options: ConnectionLimitOptions
     async closed() {
       await Promise.all([...sockets.keys()].map((socket) => new Promise((resolve) => socket.once('close', resolve))));
     },
+    count: () => sockets.size,
     destroyAll() {
       for (const socket of sockets.keys()) socket.destroy();
     },

@@ -99,6 +99,10 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
     if (!connection.taking) this.#closed(connection);
   }
 
+  shutDownConnections(): void {
+    for (const connection of this.#connections) connection.shutDown();
+  }
+
   close(graceMs: number): Promise<void> {
     return (this.#closing ??= this.#close(graceMs));
   }
@@ -162,7 +166,7 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
     const idle = new Promise<void>((resolve) => {
       this.#onIdle = resolve;
     });
-    for (const connection of this.#connections) connection.shutDown();
+    this.shutDownConnections();
     if (this.#connections.size > 0) {
       const timer = setTimeout(() => this.#destroyAll(), graceMs);
       await idle;

@@ -69,6 +69,8 @@ export interface RpcServer {
    * @param limits overrides the server's limits for this connection. Ignored by grpc-js.
    */
   accept(socket: Duplex, limits?: { readonly maxConcurrentStreams: number }): void;
+  /** Sends GOAWAY on the open connections, which close after their calls. Absent in grpc-js. */
+  shutDownConnections?(): void;
   /** Stops accepting calls, gives the calls in progress `graceMs` to finish, and then closes all connections. */
   close(graceMs: number): Promise<void>;
 }

@@ -1,0 +1,200 @@
+/**
+ * Runs the workers of an API server: starts and retires them, and spreads new connections over them and this process.
+ *
+ * A retiring worker gets no new connections, and asks its clients to move. It is stopped only when its last connection
+ * has ended, so no request fails. If the load returns before that, it serves again.
+ */
+import { type Clock, type Logger, type Timer, allEnded, errorMessageOf, markHandled, sleep } from '@flotilla/base';
+import type { ProcessCalls, SupervisedProcess } from '@flotilla/base/daemon';
+import type { Metric } from '@flotilla/base/metrics';
+import type { GroupMember, HandOver, ProcessGroup, WorkerFunctions } from './group.ts';
+import { type Capacity, createScaling, loadPeriodMs } from './scaling.ts';
+
+export interface WorkerProcess extends Pick<SupervisedProcess, 'acceptor' | 'state' | 'ready' | 'close'> {
+  readonly call: ProcessCalls<WorkerFunctions>['call'];
+}
+
+export interface PrimaryOptions {
+  /** The number of processes. Default: it follows the load. */
+  readonly fixedSize: number | undefined;
+  /** @throws if no worker can be started */
+  readonly startWorker: (number: number) => WorkerProcess;
+  readonly measureLoad: () => number;
+  readonly capacity: () => Capacity;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+interface Worker {
+  readonly number: number;
+  readonly process: WorkerProcess;
+  isRetiring: boolean;
+  /** The number of connections that were sent to the worker, and that it has not acknowledged. */
+  unconfirmed: number;
+}
+
+/** An idle server has no timer. It measures its load after each time that it has received this many requests. */
+const requestsPerWakeUp = 128;
+/** A worker with this many unacknowledged connections gets no more. */
+const maxUnconfirmed = 16;
+/** A worker that doesn't answer within this time counts as busy, and is missing from the metrics. */
+const answerMaxMs = 5_000;
+const pauseAfterFailureMs = 60_000;
+const stopGraceMs = 1_500;
+
+export class Primary implements ProcessGroup {
+  readonly #options: PrimaryOptions;
+  readonly #scaling = createScaling();
+  readonly #workers = new Set<Worker>();
+  readonly #closed = new AbortController();
+  #own: GroupMember | undefined;
+  /** Runs until the next check of the load has finished. */
+  #timer: Timer | undefined;
+  #requests = 0;
+  #turn = 0;
+  #size = 1;
+  #nextStartMs = -Infinity;
+
+  constructor(options: PrimaryOptions) {
+    this.#options = options;
+  }
+
+  /** Begins to manage workers, once this process serves. Resolves when a fixed number of them is ready. */
+  async start(own: GroupMember): Promise<void> {
+    this.#own = own;
+    const { fixedSize = 1 } = this.#options;
+    const workers = Array.from({ length: fixedSize - 1 }, () => this.#add());
+    await Promise.all(workers.map(({ process }) => process.ready));
+    if (workers.length > 0) this.#watchLoad();
+  }
+
+  size(): number {
+    return this.#size;
+  }
+
+  readonly onRequest = (): void => {
+    if (this.#timer || ++this.#requests % requestsPerWakeUp !== 0 || !this.#own) return;
+    this.#options.measureLoad();
+    this.#watchLoad();
+  };
+
+  readonly handOver: HandOver = (socket, details) => {
+    if (this.#workers.size === 0) return false;
+    const serving = this.#serving();
+    // The index after the last worker stands for this process.
+    const worker = serving[this.#turn++ % (serving.length + 1)];
+    if (!worker?.process.acceptor || worker.unconfirmed >= maxUnconfirmed) return false;
+    worker.unconfirmed++;
+    return worker.process.acceptor.accept(socket, details).finally(() => worker.unconfirmed--);
+  };
+
+  async metrics(): Promise<readonly Metric[]> {
+    const ofWorkers = this.#ready().map(async ({ number, process }) => {
+      const metrics = (await this.#answerOf(process.call('metrics', undefined))) ?? [];
+      return metrics.map((metric) => withLabel(metric, { worker: String(number) }));
+    });
+    const byName = new Map<string, Metric>();
+    for (const metric of (await Promise.all([this.#own?.metrics() ?? [], ...ofWorkers])).flat())
+      byName.set(metric.name, { ...metric, samples: (byName.get(metric.name)?.samples ?? []).concat(metric.samples) });
+    return [...byName.values()];
+  }
+
+  async close(): Promise<void> {
+    this.#closed.abort();
+    this.#timer?.cancel();
+    await allEnded([...this.#workers].map(({ process }) => process.close(stopGraceMs)));
+  }
+
+  #ready(): readonly Worker[] {
+    return [...this.#workers].filter(({ process }) => process.state === 'ready');
+  }
+
+  #serving(): readonly Worker[] {
+    return this.#ready().filter(({ isRetiring }) => !isRetiring);
+  }
+
+  #watchLoad(): void {
+    if (this.#closed.signal.aborted) return;
+    const check = async (): Promise<void> => {
+      try {
+        await this.#check();
+      } catch (error) {
+        this.#pauseStarts(errorMessageOf(error));
+      }
+      this.#timer = undefined;
+      const isShort = this.#size < (this.#options.fixedSize ?? 1);
+      if (this.#workers.size > 0 || isShort || !this.#scaling.isSettled()) this.#watchLoad();
+    };
+    this.#timer = this.#options.clock.after(loadPeriodMs, () => void check(), { unref: true });
+  }
+
+  async #check(): Promise<void> {
+    const { fixedSize, measureLoad, capacity, clock, logger } = this.#options;
+    for (const worker of this.#workers) {
+      if (worker.process.state === 'starting' || worker.process.state === 'ready') continue;
+      this.#workers.delete(worker);
+      if (worker.process.state === 'failed') this.#pauseStarts('a worker has failed to start');
+    }
+    const loads = [measureLoad(), ...(await Promise.all(this.#ready().map((worker) => this.#visit(worker)))).flat()];
+    this.#announceSize();
+    const wanted = fixedSize ?? this.#scaling.decide(loads, capacity);
+    const newest = this.#serving().at(-1);
+    if (newest && wanted < loads.length) {
+      logger.info('the load has fallen; retiring a worker', { worker: newest.number });
+      newest.isRetiring = true;
+    }
+    if (wanted <= loads.length || this.#closed.signal.aborted) return;
+    const retiring = this.#ready().find(({ isRetiring }) => isRetiring);
+    if (retiring) retiring.isRetiring = false;
+    else if (this.#ready().length === this.#workers.size && clock.monotonicMs() >= this.#nextStartMs) this.#add();
+  }
+
+  /** Returns the load of a serving worker. Moves a retiring one's clients, or stops it if it has none. */
+  async #visit(worker: Worker): Promise<readonly number[]> {
+    const { process, isRetiring, unconfirmed } = worker;
+    const report = await this.#answerOf(process.call('report', undefined));
+    if (!isRetiring) return [report?.load ?? 1];
+    if (report?.connections !== 0 || unconfirmed > 0) markHandled(process.call('shedConnections', 'all'));
+    else await process.close(stopGraceMs);
+    return [];
+  }
+
+  #add(): Worker {
+    const { startWorker, logger } = this.#options;
+    const taken = new Set([...this.#workers].map(({ number }) => number));
+    let number = 1;
+    while (taken.has(number)) number++;
+    const worker = { number, process: startWorker(number), isRetiring: false, unconfirmed: 0 };
+    this.#workers.add(worker);
+    logger.info('starting a worker', { worker: number });
+    const share = (): void => {
+      this.#announceSize();
+      // An HTTP/1.1 client has a pool of connections, of which the new worker should get its part.
+      this.#own?.shedConnections('http1');
+      for (const { process } of this.#ready()) markHandled(process.call('shedConnections', 'http1'));
+    };
+    markHandled(worker.process.ready.then(share));
+    return worker;
+  }
+
+  #announceSize(): void {
+    this.#size = 1 + this.#ready().length;
+    for (const { process } of this.#ready()) markHandled(process.call('resize', this.#size));
+  }
+
+  #pauseStarts(reason: string): void {
+    this.#nextStartMs = this.#options.clock.monotonicMs() + pauseAfterFailureMs;
+    this.#options.logger.warn('failed to add a worker', { reason });
+  }
+
+  /** Resolves to undefined if the worker is too slow, or has exited. */
+  async #answerOf<T>(call: Promise<T>): Promise<T | undefined> {
+    const answered = new AbortController();
+    const timeUp = sleep(this.#options.clock, answerMaxMs, answered.signal).then(() => undefined);
+    return await Promise.race([call.catch(() => undefined), timeUp]).finally(() => answered.abort());
+  }
+}
+
+function withLabel(metric: Metric, label: Readonly<Record<string, string>>): Metric {
+  return { ...metric, samples: metric.samples.map((one) => ({ ...one, labels: { ...one.labels, ...label } })) };
+}

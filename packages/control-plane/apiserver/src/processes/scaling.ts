@@ -1,0 +1,53 @@
+/** Decides from the load how many processes an API server should have. */
+
+/** The interval at which the load is measured, unless the server is idle. */
+export const loadPeriodMs = 1_000;
+/** A process is added when the average event loop has been busier than this in `busyPeriods` periods in a row. */
+const busyLoad = 0.6;
+/** A cluster's start keeps an API server busy for less than this. */
+const busyPeriods = 3;
+/** A process is removed when the others would have been less busy than this in `calmPeriods` periods in a row. */
+const calmLoad = 0.3;
+const calmPeriods = 60;
+const mostProcesses = 8;
+/** The memory that a worker's clients may hold, and its heap's room to grow. */
+const workerExtraBytes = 768 * 1024 ** 2;
+
+export interface Capacity {
+  readonly cores: number;
+  readonly availableBytes: number;
+  /** The resident memory of the primary, whose caches a worker would copy. */
+  readonly ownBytes: number;
+}
+
+export interface Scaling {
+  /**
+   * Returns the number of processes that the server should have.
+   * @param loads the share of the last period in which each serving process was busy
+   */
+  decide(loads: readonly number[], capacity: () => Capacity): number;
+  /** Returns true if no decision depends on the next period, so that measuring can pause. */
+  isSettled(): boolean;
+}
+
+/** Half of the cores are left for the store, the controllers and the pods. */
+const maxProcessesFor = (cores: number): number => Math.max(1, Math.min(Math.floor(cores / 2), mostProcesses));
+
+export function createScaling(): Scaling {
+  let [busy, calm] = [0, 0];
+  return {
+    decide(loads, capacity) {
+      const { length: count } = loads;
+      const total = loads.reduce((sum, load) => sum + load, 0);
+      busy = total > busyLoad * count ? busy + 1 : 0;
+      calm = total < calmLoad * (count - 1) ? calm + 1 : 0;
+      if (calm >= calmPeriods) return count - 1;
+      if (busy < busyPeriods) return count;
+      busy = 0;
+      const { cores, availableBytes, ownBytes } = capacity();
+      const fits = count < maxProcessesFor(cores) && availableBytes > 2 * ownBytes + workerExtraBytes;
+      return fits ? count + 1 : count;
+    },
+    isSettled: () => busy === 0,
+  };
+}

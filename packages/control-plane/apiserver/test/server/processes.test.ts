@@ -1,0 +1,148 @@
+/** Tests when the primary of an API server starts and stops workers, with fake workers and a manual clock. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setImmediate as turn } from 'node:timers/promises';
+import { createManualClock, silentLogger } from '@flotilla/base';
+import { buildCounter } from '@flotilla/base/metrics';
+import t from 'tap';
+import { Primary, type WorkerProcess } from '../../dist/processes/primary.js';
+import { isWholeClientHello } from '../../dist/rest/client-hello.js';
+import { rememberFiles } from '../../dist/server/processes.js';
+
+const gibibyte = 1024 ** 3;
+
+async function startPrimary({ cores = 8, availableBytes = 16 * gibibyte } = {}) {
+  const clock = createManualClock();
+  const machine = { load: 0 };
+  const workers: { state: WorkerProcess['state']; connections: number; shed: string[]; size: number }[] = [];
+  const startWorker = () => {
+    const worker = {
+      state: 'ready' as WorkerProcess['state'],
+      connections: 0,
+      shed: [] as string[],
+      size: 1,
+      ready: Promise.resolve(),
+      acceptor: { accept: () => Promise.resolve(++worker.connections > 0) },
+      close: () => Promise.resolve(void (worker.state = 'stopped')),
+      call(name: string, argument: never) {
+        if (name === 'shedConnections') worker.shed.push(argument);
+        if (name === 'resize') worker.size = argument;
+        const metrics = [buildCounter('requests_total', '', 2)];
+        return Promise.resolve(name === 'metrics' ? metrics : { load: machine.load, connections: worker.connections });
+      },
+    };
+    workers.push(worker);
+    return worker as unknown as WorkerProcess;
+  };
+  const primary = new Primary({
+    fixedSize: undefined,
+    startWorker,
+    measureLoad: () => machine.load,
+    capacity: () => ({ cores, availableBytes, ownBytes: gibibyte }),
+    clock,
+    logger: silentLogger,
+  });
+  await primary.start({
+    metrics: () => Promise.resolve([buildCounter('requests_total', '', 1)]),
+    writeAuditLine: () => undefined,
+    countConnections: () => 0,
+    shedConnections: () => undefined,
+  });
+  const run = async (load: number, seconds: number) => {
+    machine.load = load;
+    for (let second = 0; second < seconds; second++) {
+      for (let i = 0; i < 1000 * load; i++) primary.onRequest();
+      await clock.advance(1000);
+      await turn();
+    }
+  };
+  const connect = async () => primary.handOver(new Socket(), { received: Buffer.alloc(0), maxPerClient: undefined });
+  return { primary, workers, run, connect };
+}
+
+t.test('a busy API server adds processes up to what its cores and memory allow', async (t) => {
+  for (const [machine, size] of [
+    [{ cores: 2 }, 1],
+    [{ cores: 8 }, 4],
+    [{ cores: 96 }, 8],
+    [{ availableBytes: 2 * gibibyte }, 1],
+  ] as const) {
+    const { primary, workers, run } = await startPrimary(machine);
+    await run(0.9, 60);
+    t.equal(primary.size(), size, JSON.stringify(machine));
+    t.same(
+      workers.map((worker) => worker.size),
+      Array(size - 1).fill(size),
+    );
+  }
+});
+
+t.test('neither a short burst nor a moderate load starts a worker', async (t) => {
+  const { workers, run } = await startPrimary();
+  await run(1, 2);
+  await run(0.5, 60);
+  await run(1, 2);
+  t.same(workers, []);
+});
+
+t.test('an idle worker gets no new connections, and is stopped only after its last one', async (t) => {
+  const { primary, workers, run, connect } = await startPrimary({ cores: 4 });
+  await run(0.9, 5);
+  t.same([await connect(), await connect(), await connect()], [true, false, true]);
+  await run(0, 120);
+  t.match(workers, [{ state: 'ready', connections: 2 }]);
+  t.equal(workers[0]?.shed.at(-1), 'all');
+  t.same([await connect(), await connect()], [false, false]);
+  await run(0.9, 5);
+  t.same(new Set([await connect(), await connect()]), new Set([false, true]), 'it serves again when the load returns');
+  t.equal(workers.length, 1);
+  await run(0, 120);
+  for (const worker of workers) worker.connections = 0;
+  await run(0, 3);
+  t.equal(workers[0]?.state, 'stopped');
+  t.equal(primary.size(), 1);
+});
+
+t.test('a worker that has died is replaced, and one that failed to start only after a pause', async (t) => {
+  const { workers, run } = await startPrimary({ cores: 4 });
+  await run(0.9, 5);
+  Object.assign(workers[0] ?? {}, { state: 'ended' });
+  await run(0.9, 5);
+  t.equal(workers.length, 2);
+  Object.assign(workers[1] ?? {}, { state: 'failed' });
+  await run(0.9, 50);
+  t.equal(workers.length, 2);
+  await run(0.9, 20);
+  t.equal(workers.length, 3);
+});
+
+t.test("the metrics have each worker's series under a label", async (t) => {
+  const { primary, run } = await startPrimary({ cores: 4 });
+  await run(0.9, 5);
+  t.same(await primary.metrics(), [
+    buildCounter('requests_total', '', [{ value: 1 }, { value: 2, labels: { worker: '1' } }]),
+  ]);
+});
+
+t.test('no worker starts once a file that the primary has read is replaced', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-processes-'));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, 'encryption.yaml');
+  writeFileSync(file, 'old');
+  const assertUnchanged = rememberFiles([file, directory, '10.96.0.0/16', 'x'.repeat(5000)]);
+  writeFileSync(join(directory, 'another'), '');
+  t.doesNotThrow(assertUnchanged);
+  rmSync(file);
+  t.throws(assertUnchanged, /encryption\.yaml has changed/);
+});
+
+t.test('only a connection whose client waits for an answer is handed over', async (t) => {
+  const hello = Buffer.from([22, 3, 1, 0, 6, 1, 0, 0, 2, 3, 3]);
+  t.ok(isWholeClientHello(hello));
+  for (let length = 0; length < hello.length; length++) t.notOk(isWholeClientHello(hello.subarray(0, length)));
+  t.notOk(isWholeClientHello(Buffer.concat([hello, hello])));
+  t.notOk(isWholeClientHello(Buffer.from(hello).fill(9, 8, 9)), 'a message that continues in another record');
+  t.notOk(isWholeClientHello(Buffer.from('GET / HTTP/1.1\r\n\r\n')));
+});
