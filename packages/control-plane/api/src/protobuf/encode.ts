@@ -14,7 +14,7 @@ interface TypedObject {
 }
 
 /** The room for an envelope beside the size of the JSON, which is nearly always larger than the protobuf. */
-const envelopeBytes = 128;
+const envelopeBytes = 256;
 
 const jsonOf = (object: TypedObject): Buffer => Buffer.from(objectJson(object));
 
@@ -63,13 +63,16 @@ function messageFor({ apiVersion = '', kind = '' }: TypedObject): Message {
   return message;
 }
 
+/** The buffer in which list items are encoded, so that only their final size is allocated. */
+let scratch: Buffer | undefined;
+const scratchBytes = 256 * 1024;
+
 /** Encodes some consecutive items of a list from their JSON, for {@link frameProtobufItems}. */
 export function encodeProtobufItems(list: TypedObject, items: readonly Buffer[]): Buffer {
-  const writer = new WireWriter(items.reduce((sum, { length }) => sum + length, envelopeBytes));
+  const writer = new WireWriter((scratch ??= Buffer.allocUnsafeSlow(scratchBytes)));
   const field = messageLayout(messageFor(list)).fields.find(({ name }) => name === 'items');
   assert(typeof field?.type === 'object', 'a list has items');
   for (const item of items) writeMessage(writer, field.number, field.type, item);
-  // The copy frees the unused part of the writer's buffer.
   return Buffer.from(writer.finish());
 }
 

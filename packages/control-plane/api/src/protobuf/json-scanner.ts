@@ -19,6 +19,27 @@ const longStringBytes = 96;
 /** Any integer with this many digits is below 2^53. */
 const safeDigits = 15;
 
+interface KnownKey<T> {
+  readonly name: Uint8Array;
+  readonly value: T;
+  /** The next key with the same place in the table. */
+  readonly next: KnownKey<T> | undefined;
+}
+
+/** A hash table in which a key is found without making a string of it. The hash is the low bits of the first letter. */
+export type KeyTable<T> = readonly (KnownKey<T> | undefined)[];
+
+const initialMask = 31;
+
+export function createKeyTable<T>(entries: readonly (readonly [string, T])[]): KeyTable<T> {
+  const table = Array.from<unknown, KnownKey<T> | undefined>({ length: initialMask + 1 }, () => undefined);
+  for (const [name, value] of entries.toReversed()) {
+    const place = code(name) & initialMask;
+    table[place] = { name: Buffer.from(name), value, next: table[place] };
+  }
+  return table;
+}
+
 export class JsonScanner {
   readonly #json: Buffer;
   #at = 0;
@@ -31,9 +52,13 @@ export class JsonScanner {
 
   /** Moves past white space, commas and colons, and returns the next byte without consuming it. */
   peek(): number {
-    for (; ; this.#at++) {
-      const byte = this.#byteAt(this.#at);
-      if (byte > colon || (byte > space && byte !== comma && byte !== colon)) return byte;
+    const json = this.#json;
+    for (let at = this.#at; ; at++) {
+      const byte = byteAt(json, at);
+      if (byte > colon || (byte > space && byte !== comma && byte !== colon)) {
+        this.#at = at;
+        return byte;
+      }
     }
   }
 
@@ -55,20 +80,28 @@ export class JsonScanner {
     return false;
   }
 
-  /** Consumes `bytes` and returns true if they come next. */
-  takes(bytes: Uint8Array): boolean {
+  /** Consumes the key at the cursor, and returns its value in `keys`. */
+  takeKey<T>(keys: KeyTable<T>): T | undefined {
     const json = this.#json;
-    const at = this.#at;
-    for (let index = 0; index < bytes.length; index++) if (json[at + index] !== bytes[index]) return false;
-    this.#at += bytes.length;
-    return true;
+    const at = this.#at + 1;
+    for (let key = keys[(json[at] ?? 0) & initialMask]; key !== undefined; key = key.next) {
+      const { name } = key;
+      if (json[at + name.length] !== quote) continue;
+      let index = 0;
+      while (index < name.length && json[at + index] === name[index]) index++;
+      if (index < name.length) continue;
+      this.#at = at + index + 1;
+      return key.value;
+    }
+    this.skip();
+    return undefined;
   }
 
   skip(): void {
     const first = this.peek();
     if (first === quote) this.#at = this.#stringEnd(this.#at);
     else if (first === openBrace || first === openBracket) this.#at = this.#containerEnd(this.#at);
-    else while (isInWord(this.#byteAt(this.#at))) this.#at++;
+    else while (isInWord(byteAt(this.#json, this.#at))) this.#at++;
   }
 
   /** Consumes the next value, and returns it parsed. */
@@ -84,6 +117,8 @@ export class JsonScanner {
   copyString(writer: WireWriter): void {
     const isString = this.peek() === quote;
     const start = this.#at;
+    const length = isString ? writer.shortText(this.#json, start + 1) : -1;
+    if (length >= 0) return void (this.#at += length + 2);
     this.skip();
     if (!isString) writer.text('');
     else if (this.#hasEscapes) writer.text(JSON.parse(this.#json.toString('utf8', start, this.#at)) as string);
@@ -98,18 +133,12 @@ export class JsonScanner {
     writer.bytes(this.#json, start, this.#at);
   }
 
-  #byteAt(at: number): number {
-    const byte = this.#json[at];
-    if (byte === undefined) throw new SyntaxError('unexpected end of JSON');
-    return byte;
-  }
-
   /** Returns the number between `start` and the cursor, or undefined unless it is a small natural number. */
   #digits(start: number): number | undefined {
     if (this.#at - start > safeDigits) return undefined;
     let number = 0;
     for (let at = start; at < this.#at; at++) {
-      const byte = this.#byteAt(at);
+      const byte = byteAt(this.#json, at);
       if (byte < zero || byte > nine) return undefined;
       number = 10 * number + byte - zero;
     }
@@ -121,7 +150,7 @@ export class JsonScanner {
     this.#hasEscapes = false;
     for (let at = start + 1; ; at++) {
       if (at - start === longStringBytes) at = this.#plainTextEnd(at);
-      const byte = this.#byteAt(at);
+      const byte = byteAt(this.#json, at);
       if (byte === quote) return at + 1;
       if (byte !== backslash) continue;
       this.#hasEscapes = true;
@@ -137,13 +166,21 @@ export class JsonScanner {
   }
 
   #containerEnd(start: number): number {
+    const json = this.#json;
     for (let at = start, depth = 0; ;) {
-      const byte = this.#byteAt(at);
-      at = byte === quote ? this.#stringEnd(at) : at + 1;
-      if (byte === openBrace || byte === openBracket) depth++;
+      let byte = byteAt(json, at++);
+      if (byte === quote) {
+        while ((byte = byteAt(json, at++)) !== quote) if (byte === backslash) at++;
+      } else if (byte === openBrace || byte === openBracket) depth++;
       else if ((byte === closeBrace || byte === closeBracket) && --depth === 0) return at;
     }
   }
+}
+
+function byteAt(json: Buffer, at: number): number {
+  const byte = json[at];
+  if (byte === undefined) throw new SyntaxError('unexpected end of JSON');
+  return byte;
 }
 
 /** Returns true for a byte of a number, `true`, `false` or `null`. */

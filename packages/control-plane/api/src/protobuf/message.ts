@@ -1,5 +1,6 @@
 /** Builds the protobuf message layouts of Kubernetes structs from the field tables in `facts/`, on first use. */
 import { hasStruct, sections, structFacts, splitStructName } from '../schema/facts.ts';
+import { type KeyTable, createKeyTable } from './json-scanner.ts';
 import type { LeafType } from './leaves.ts';
 import { type Union, type WrittenField, schemaType, unionsOfSchema } from './unions.ts';
 
@@ -25,8 +26,6 @@ export interface Message {
 
 /** A key in the JSON of a message. */
 export interface JsonKey {
-  /** The key's bytes, with its quotes. */
-  readonly quoted: Uint8Array;
   readonly field: MessageField;
   /** The field numbers of the inline structs that contain the field, outermost first. */
   readonly inlines: readonly number[];
@@ -36,7 +35,7 @@ interface Layout {
   /** The fields of the message, in the order of the struct. */
   readonly fields: readonly MessageField[];
   readonly byNumber: ReadonlyMap<number, MessageField>;
-  readonly keys: readonly JsonKey[];
+  readonly keys: KeyTable<JsonKey>;
 }
 
 const messages = new Map<string, Message>();
@@ -53,16 +52,15 @@ export function messageLayout(message: Message): Layout {
   if (message.layout) return message.layout;
   const fields = message.union?.fields.map(messageField) ?? fieldsOf(message.type);
   const byNumber = new Map(fields.map((field) => [field.number, field]));
-  message.layout = { fields, byNumber, keys: fields.flatMap(keysOf) };
+  message.layout = { fields, byNumber, keys: createKeyTable(fields.flatMap(keysOf)) };
   return message.layout;
 }
 
-const utf8 = new TextEncoder();
-
-function keysOf(field: MessageField): readonly JsonKey[] {
+function keysOf(field: MessageField): readonly (readonly [string, JsonKey])[] {
   const { name, number, type } = field;
-  if (name !== '' || typeof type === 'string') return [{ quoted: utf8.encode(`"${name}"`), field, inlines: [] }];
-  return messageLayout(type).keys.map((key) => ({ ...key, inlines: [number, ...key.inlines] }));
+  if (name !== '' || typeof type === 'string') return [[name, { field, inlines: [] }]];
+  const inner = messageLayout(type).fields.flatMap(keysOf);
+  return inner.map(([key, { field: same, inlines }]) => [key, { field: same, inlines: [number, ...inlines] }]);
 }
 
 function fieldsOf(type: string): readonly MessageField[] {

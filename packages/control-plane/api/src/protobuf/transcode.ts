@@ -16,28 +16,12 @@ export function writeFields(writer: WireWriter, message: Message, json: JsonScan
   if (message.union) return writeAlternative(writer, message, message.union, json);
   if (!json.enter(starts.object)) return;
   const { keys } = messageLayout(message);
-  let expected = 0;
   while (json.hasMore()) {
-    const index = takeKey(json, keys, expected);
-    const key = index < keys.length ? keys[index] : undefined;
+    const key = json.takeKey(keys);
     if (key === undefined || json.peek() === starts.null) json.skip();
+    else if (key.inlines.length === 0) writeField(writer, key.field, json);
     else writeInside(writer, key, 0, json);
-    if (key) expected = index + 1;
   }
-}
-
-/**
- * Consumes a key, and returns its index in `keys`, or their number if it is unknown. The search starts at `expected`,
- * because stored objects have their keys in the order of the struct.
- */
-function takeKey(json: JsonScanner, keys: readonly JsonKey[], expected: number): number {
-  for (let count = 0; count < keys.length; count++) {
-    const index = (expected + count) % keys.length;
-    const key = keys[index];
-    if (key && json.takes(key.quoted)) return index;
-  }
-  json.skip();
-  return keys.length;
 }
 
 /** Writes a field inside its inline structs. Each field repeats them, and a decoder merges the repetitions. */

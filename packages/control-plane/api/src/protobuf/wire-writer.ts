@@ -4,27 +4,35 @@ import { wireTypes } from './wire-reader.ts';
 /** The length from which a native copy is faster than a loop. */
 const longCopyBytes = 64;
 const varintMaxBytes = 10;
+/** The largest length whose prefix is a single byte. */
+const shortMaxBytes = 0x7f;
+const [quote, backslash] = [0x22, 0x5c];
 
 export class WireWriter {
   #buffer: Buffer;
   #length = 0;
 
-  constructor(expectedBytes: number) {
-    this.#buffer = Buffer.allocUnsafe(expectedBytes);
+  /** @param room the expected size, or a buffer to write into for as long as it suffices */
+  constructor(room: number | Buffer) {
+    this.#buffer = typeof room === 'number' ? Buffer.allocUnsafe(room) : room;
   }
 
   /** Returns the buffer, with room for `size` more bytes. */
   #withRoom(size: number): Buffer {
-    if (this.#length + size > this.#buffer.length) {
-      const larger = Buffer.allocUnsafe(2 * (this.#length + size));
-      this.#buffer.copy(larger, 0, 0, this.#length);
-      this.#buffer = larger;
-    }
+    if (this.#length + size > this.#buffer.length) this.#grow(size);
     return this.#buffer;
   }
 
+  #grow(size: number): void {
+    const larger = Buffer.allocUnsafe(2 * (this.#length + size));
+    this.#buffer.copy(larger, 0, 0, this.#length);
+    this.#buffer = larger;
+  }
+
   tag(number: number, wireType: number): void {
-    this.varint(number * 8 + wireType);
+    const tag = number * 8 + wireType;
+    if (tag < 0x80) this.#withRoom(1)[this.#length++] = tag;
+    else this.varint(tag);
   }
 
   /** Writes an integer as a varint. A negative integer takes ten bytes, as in Go. */
@@ -51,6 +59,26 @@ export class WireWriter {
     this.#length += size;
   }
 
+  /**
+   * Copies the text of a JSON string, with its length prefix, while it searches for the closing quote.
+   * @returns the length of the text, or -1 if nothing was written because the text is long or has an escape
+   */
+  shortText(json: Buffer, start: number): number {
+    const buffer = this.#withRoom(1 + shortMaxBytes);
+    const first = this.#length + 1;
+    for (let length = 0; length < shortMaxBytes; length++) {
+      const byte = json[start + length];
+      if (byte === backslash || byte === undefined) break;
+      if (byte === quote) {
+        buffer[first - 1] = length;
+        this.#length = first + length;
+        return length;
+      }
+      buffer[first + length] = byte;
+    }
+    return -1;
+  }
+
   /** Writes a part of `source` with its length prefix. */
   bytes(source: Buffer, start: number, end: number): void {
     this.varint(end - start);
@@ -68,8 +96,8 @@ export class WireWriter {
 
   /** Starts an embedded message after its tag. Returns the offset of its content, for `close`. */
   open(): number {
-    this.varint(0);
-    return this.#length;
+    this.#withRoom(1);
+    return ++this.#length;
   }
 
   /** Starts a field that holds a message. Returns the offset of its content, for `close`. */
@@ -81,11 +109,10 @@ export class WireWriter {
   /** Ends the message that was opened last. Its content moves if its length needs more than the one reserved byte. */
   close(start: number): void {
     const size = this.#length - start;
-    if (size >= 0x80) {
-      const extra = varintSize(size) - 1;
-      this.#withRoom(extra).copyWithin(start + extra, start, this.#length);
-      this.#length += extra;
-    }
+    if (size <= shortMaxBytes) return void (this.#buffer[start - 1] = size);
+    const extra = varintSize(size) - 1;
+    this.#withRoom(extra).copyWithin(start + extra, start, this.#length);
+    this.#length += extra;
     putVarint(this.#buffer, start - 1, size);
   }
 
