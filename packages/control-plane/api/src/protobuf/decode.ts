@@ -138,9 +138,10 @@ function readEntry(type: FieldType, place: Place, map: Json): void {
     else if (number === 2) readItems(type, place, values);
     else reader.skip();
   }
-  // `defineProperty` is used below because a plain assignment to the key `__proto__` would change the prototype.
   const value = values.at(-1) ?? (typeof type === 'string' ? zeroOf(type) : {});
-  Object.defineProperty(map, key, { value, writable: true, enumerable: true, configurable: true });
+  // An assignment to the key `__proto__` would change the prototype.
+  if (key !== '__proto__') map[key] = value;
+  else Object.defineProperty(map, key, { value, writable: true, enumerable: true, configurable: true });
 }
 
 /**

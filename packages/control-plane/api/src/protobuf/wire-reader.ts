@@ -81,6 +81,13 @@ export class WireReader {
 
   /** Like `varint`, but returns a bigint if the magnitude is 2^53 or more. */
   int64(): number | bigint {
+    const first = this.#buffer[this.#at];
+    if (first === undefined || first >= 0x80) return this.#longInt64();
+    this.#at++;
+    return first;
+  }
+
+  #longInt64(): number | bigint {
     let low = 0;
     let high = 0;
     for (let shift = 0; shift < 70; shift += 7) {
@@ -119,7 +126,7 @@ export class WireReader {
 
   text(encoding: 'utf8' | 'base64' = 'utf8'): string {
     const end = this.end();
-    const text = this.#buffer.toString(encoding, this.#at, end);
+    const text = end === this.#at ? '' : this.#buffer.toString(encoding, this.#at, end);
     this.#at = end;
     return text;
   }
