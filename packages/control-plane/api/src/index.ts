@@ -208,9 +208,9 @@ export type { PodSummary } from './pod/pod-summary.ts';
 export { decodeProtobuf } from './protobuf/decode.ts';
 export {
   encodeProtobuf,
-  encodeProtobufItems,
   encodeWatchFrame,
   frameProtobufItems,
+  protobufItemEncoder,
   hasProtobuf,
 } from './protobuf/encode.ts';
 export { objectJson } from './protobuf/go-json.ts';

@@ -116,6 +116,13 @@ void t.test('encodeProtobuf writes the fields that the JSON has, and skips null 
   t.end();
 });
 
+void t.test('encodeProtobuf takes no key for a field whose name it only resembles', (t) => {
+  const metadata = { '': 'x', n: 'x', nam: 'x', Name: 'x', nape: 'x', names: 'x', 'name"': 'x', namespace: 'a' };
+  const pod = { apiVersion: 'v1', kind: 'Pod', metadata };
+  t.same(decodeProtobuf(encodeProtobuf(pod))['metadata'], { namespace: 'a' });
+  t.end();
+});
+
 void t.test('encodeProtobuf copies text of any length, with any escapes, from compact and from indented JSON', (t) => {
   const tails = ['', '"', '\\', '\\"', '\n\u0000', 'ž漢😀', '}],:'];
   for (const length of [0, 1, 62, 63, 64, 93, 94, 95, 96, 97, 125, 126, 127, 128, 16_380, 16_384, 2 ** 21]) {

@@ -65,15 +65,18 @@ function messageFor({ apiVersion = '', kind = '' }: TypedObject): Message {
 
 /** The buffer in which list items are encoded, so that only their final size is allocated. */
 let scratch: Buffer | undefined;
-const scratchBytes = 256 * 1024;
+const scratchBytes = 64 * 1024;
 
-/** Encodes some consecutive items of a list from their JSON, for {@link frameProtobufItems}. */
-export function encodeProtobufItems(list: TypedObject, items: readonly Buffer[]): Buffer {
-  const writer = new WireWriter((scratch ??= Buffer.allocUnsafeSlow(scratchBytes)));
+/** Returns a function that encodes one item of a list from its JSON, for {@link frameProtobufItems}. */
+export function protobufItemEncoder(list: TypedObject): (json: Buffer) => Buffer {
   const field = messageLayout(messageFor(list)).fields.find(({ name }) => name === 'items');
   assert(typeof field?.type === 'object', 'a list has items');
-  for (const item of items) writeMessage(writer, field.number, field.type, item);
-  return Buffer.from(writer.finish());
+  const { number, type } = field;
+  return (json) => {
+    const writer = new WireWriter((scratch ??= Buffer.allocUnsafeSlow(scratchBytes)));
+    writeMessage(writer, number, type, json);
+    return Buffer.from(writer.finish());
+  };
 }
 
 /**

@@ -147,10 +147,11 @@ export class JsonScanner {
 
   /** Returns the offset after the string that opens at `start`. */
   #stringEnd(start: number): number {
+    const json = this.#json;
     this.#hasEscapes = false;
     for (let at = start + 1; ; at++) {
       if (at - start === longStringBytes) at = this.#plainTextEnd(at);
-      const byte = byteAt(this.#json, at);
+      const byte = byteAt(json, at);
       if (byte === quote) return at + 1;
       if (byte !== backslash) continue;
       this.#hasEscapes = true;
@@ -168,10 +169,9 @@ export class JsonScanner {
   #containerEnd(start: number): number {
     const json = this.#json;
     for (let at = start, depth = 0; ;) {
-      let byte = byteAt(json, at++);
-      if (byte === quote) {
-        while ((byte = byteAt(json, at++)) !== quote) if (byte === backslash) at++;
-      } else if (byte === openBrace || byte === openBracket) depth++;
+      const byte = byteAt(json, at);
+      at = byte === quote ? this.#stringEnd(at) : at + 1;
+      if (byte === openBrace || byte === openBracket) depth++;
       else if ((byte === closeBrace || byte === closeBracket) && --depth === 0) return at;
     }
   }

@@ -3,7 +3,7 @@
  * so the cost of a step doesn't depend on the length of the list.
  */
 import { stringifyExactJson } from '@flotilla/base';
-import { type Kind, type ListMeta, encodeProtobufItems, frameProtobufItems, objectJson } from '@flotilla/api';
+import { type Kind, type ListMeta, frameProtobufItems, objectJson, protobufItemEncoder } from '@flotilla/api';
 import { sizeOfVersion } from '../cache/packed-version.ts';
 import type { Version } from '../cache/version.ts';
 import type { ListResult } from '../registry/list.ts';
@@ -46,12 +46,15 @@ async function protobufList(
   context: RequestContext,
 ): Promise<Body> {
   const type = listType(rendering);
+  const { kind, encodings } = rendering;
+  const encode = protobufItemEncoder(type);
+  const form = `${type.kind} ${kind.apiVersion}`;
+  const itemOf = (version: Version): Buffer => encodings.get(version, form, () => encode(bytesIn(kind, version)));
   const items: Buffer[] = [];
   function* encodeItems(): Generator<void, void> {
     for (const group of groupsOf(versions, sizeOfVersion)) {
       if (items.length > 0) yield;
-      const objects = group.map((version) => bytesIn(rendering.kind, version));
-      items.push(encodeProtobufItems(type, objects));
+      items.push(Buffer.concat(group.map(itemOf)));
     }
   }
   // The size of the JSON stands in for that of the protobuf until the listener counts the finished response.

@@ -12,9 +12,10 @@ import {
   encodeWatchFrame,
 } from '@flotilla/api';
 import type { WatchItem } from '../cache/cache-event.ts';
+import type { RecentEncodings } from '../cache/recent-encodings.ts';
 import { sharedFrame } from '../cache/shared-frames.ts';
 import { type Version, parseVersion } from '../cache/version.ts';
-import type { WatchOutput } from '../cache/watcher.ts';
+import { type WatchOutput, isFullBatch } from '../cache/watcher.ts';
 import type { Body } from './exchange.ts';
 import { type Typed, json, protobuf } from './format.ts';
 import type { Negotiated } from './negotiate.ts';
@@ -26,6 +27,7 @@ export interface Rendering extends Negotiated {
   readonly includeObject: IncludeObject;
   /** Returns the current time, for the ages in tables. It is a function because a watch may last for hours. */
   readonly nowMs: () => number;
+  readonly encodings: RecentEncodings;
 }
 
 /**
@@ -65,10 +67,28 @@ const heads = { ADDED: headOf('ADDED'), MODIFIED: headOf('MODIFIED'), DELETED: h
 const eventEnd = Buffer.from('}\n');
 
 /**
- * Encodes one watch event as a list of buffers. For tables, only the first event of a stream includes the column
+ * Encodes some watch events as a list of buffers. For tables, only the first event of a stream includes the column
  * definitions.
  */
-export function renderWatchOutput(rendering: Rendering, output: WatchOutput, isFirst: boolean): readonly Buffer[] {
+export function renderWatchBatch(
+  rendering: Rendering,
+  outputs: readonly WatchOutput[],
+  isFirst: boolean,
+): readonly Buffer[] {
+  // A full batch is a part of the initial events or of a backlog, which other watchers reach in other iterations.
+  const share: typeof sharedFrame =
+    rendering.format === protobuf && isFullBatch(outputs)
+      ? (version, form, encode) => rendering.encodings.get(version, form, () => sharedFrame(version, form, encode))
+      : sharedFrame;
+  return outputs.flatMap((output, index) => renderWatchOutput(rendering, output, isFirst && index === 0, share));
+}
+
+function renderWatchOutput(
+  rendering: Rendering,
+  output: WatchOutput,
+  isFirst: boolean,
+  share: typeof sharedFrame,
+): readonly Buffer[] {
   const { kind, shape, format } = rendering;
   if (output.type === 'BOOKMARK') return [format.frame(output.type, bookmarkObject(rendering, output, isFirst))];
   const { type, version } = output;
@@ -82,7 +102,7 @@ export function renderWatchOutput(rendering: Rendering, output: WatchOutput, isF
   // A Table frame cannot be shared between watchers, because it depends on the watch's `includeObject` option and on
   // whether it is the first event.
   if (shape === 'table') return [frame()];
-  return [sharedFrame(version, `${type} ${shape} ${kind.apiVersion} ${format.contentType}`, frame)];
+  return [share(version, `${type} ${shape} ${kind.apiVersion} ${format.contentType}`, frame)];
 }
 
 /**
@@ -90,7 +110,7 @@ export function renderWatchOutput(rendering: Rendering, output: WatchOutput, isF
  * events.
  */
 export function bookmarkObject(
-  rendering: Omit<Rendering, 'format'>,
+  rendering: Omit<Rendering, 'format' | 'encodings'>,
   { revision, initialEventsEnd }: Extract<WatchOutput, { type: 'BOOKMARK' }>,
   isFirst: boolean,
 ): Typed {
@@ -127,7 +147,7 @@ export function metadataOnly({ metadata }: KubeObject): KubeObject {
 }
 
 export function table(
-  { kind, subresource, includeObject, nowMs }: Omit<Rendering, 'format' | 'shape'>,
+  { kind, subresource, includeObject, nowMs }: Omit<Rendering, 'format' | 'shape' | 'encodings'>,
   objects: readonly KubeObject[],
   metadata: ListMeta,
   withDefinitions: boolean,

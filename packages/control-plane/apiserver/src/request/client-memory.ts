@@ -3,6 +3,7 @@
  *
  * | memory                                        | at the bound                                                 |
  * | --------------------------------------------- | ------------------------------------------------------------ |
+ * | encodings that are kept for the next reader   | they are dropped first                                       |
  * | request bodies, and responses built in full   | further large ones are refused with 429                      |
  * | events that are queued for a watcher          | the oldest queues are dropped, and refilled from the history |
  * | the piece of a stream that is being sent      | streams wait, and those that have stalled are disconnected   |
@@ -40,9 +41,10 @@ interface Pool {
 }
 
 export class ClientMemory {
+  readonly maxBytes: number;
   readonly #clock: Clock;
-  readonly #maxBytes: number;
   #messageBytes = 0;
+  readonly #spares: Pool = { bytes: 0, holders: new Set() };
   readonly #queues: Pool = { bytes: 0, holders: new Set() };
   readonly #pieces: Pool = { bytes: 0, holders: new Set() };
   readonly #waiting: (() => void)[] = [];
@@ -51,21 +53,26 @@ export class ClientMemory {
 
   constructor(clock: Clock, maxBytes = defaultMaxBytes) {
     this.#clock = clock;
-    this.#maxBytes = maxBytes;
+    this.maxBytes = maxBytes;
   }
 
   get heldBytes(): number {
-    return this.#messageBytes + this.#queues.bytes + this.#pieces.bytes;
+    return this.#messageBytes + this.#spares.bytes + this.#queues.bytes + this.#pieces.bytes;
   }
 
   fitsMessage(bytes: number): boolean {
-    return this.#messageBytes + bytes <= this.#maxBytes * (1 - streamsShare);
+    return this.#messageBytes + bytes <= this.maxBytes * (1 - streamsShare);
   }
 
   /** Counts a request body or a response. A negative size releases one. */
   addMessage(bytes: number): void {
     this.#messageBytes += bytes;
     this.#enforce();
+  }
+
+  /** @param drop frees memory that only saves work, whose amount is then 0 */
+  openSpare(drop: () => void): Holding {
+    return this.#open(this.#spares, drop);
   }
 
   /** @param drop empties the queue, whose amount is then 0 */
@@ -84,7 +91,7 @@ export class ClientMemory {
   }
 
   get #streamsMaxBytes(): number {
-    return Math.max(this.#maxBytes * streamsShare, this.#maxBytes - this.#messageBytes);
+    return Math.max(this.maxBytes * streamsShare, this.maxBytes - this.#messageBytes);
   }
 
   get #isFull(): boolean {
@@ -105,7 +112,8 @@ export class ClientMemory {
   }
 
   #enforce(): void {
-    const isOver = (): boolean => this.#queues.bytes + this.#pieces.bytes > this.#streamsMaxBytes;
+    const isOver = (): boolean => this.#spares.bytes + this.#queues.bytes + this.#pieces.bytes > this.#streamsMaxBytes;
+    if (isOver()) evict(this.#spares, isOver);
     if (isOver()) evict(this.#queues, isOver);
     if (this.#isFull) {
       this.#timer ??= this.#clock.every(stalledMs / 4, () => this.#disconnectStalled());

@@ -13,6 +13,7 @@ import {
   groupResourceOf,
   servesVerb,
 } from '@flotilla/api';
+import type { RecentEncodings } from '../cache/recent-encodings.ts';
 import type { WatchOutput } from '../cache/watcher.ts';
 import { type RequestAttributes, type RequestVerb, requestAttributes } from '../request/attributes.ts';
 import { type WriteContext, givenOptions, parseDeleteOptions } from '../registry/request.ts';
@@ -33,7 +34,7 @@ import {
   parseListOptions,
   parseWatchOptions,
 } from '../http/query.ts';
-import { type Rendering, objectIn, renderObject, renderWatchOutput } from '../http/render.ts';
+import { type Rendering, objectIn, renderObject, renderWatchBatch } from '../http/render.ts';
 import { listMeta, renderList } from '../http/render-list.ts';
 import type { ResourcePath } from '../http/resource-path.ts';
 import { acceptsGzip } from '../http/send.ts';
@@ -45,6 +46,7 @@ export interface ResourcesOptions {
   readonly registry: Registry;
   readonly dispatch: Dispatch;
   readonly clock: Clock;
+  readonly encodings: RecentEncodings;
 }
 
 /**
@@ -159,6 +161,7 @@ class ResourceRequest {
       shape,
       includeObject: parseIncludeObject(this.#query),
       nowMs: () => options.clock.wallMs(),
+      encodings: options.encodings,
     };
     if (kind.deprecation !== undefined) this.#warnings.push(kind.deprecation);
   }
@@ -304,7 +307,7 @@ async function* lines(
   let isFirst = true;
   try {
     for await (const outputs of batches) {
-      const pieces = outputs.flatMap((output, index) => renderWatchOutput(rendering, output, isFirst && index === 0));
+      const pieces = renderWatchBatch(rendering, outputs, isFirst);
       isFirst = false;
       yield pieces;
     }

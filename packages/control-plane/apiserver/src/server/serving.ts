@@ -16,6 +16,7 @@ import {
   reflectionServices,
   resourcesService,
 } from '@flotilla/wire';
+import { RecentEncodings } from '../cache/recent-encodings.ts';
 import { disabledAddon } from '../admission/plugins/disabled-addons.ts';
 import { createAuditor } from '../audit/auditor.ts';
 import { type AuditLog, openAuditLog } from '../audit/log-file.ts';
@@ -190,7 +191,7 @@ function restHandler(
     kinds,
     count: (kind) => registry.count(kind),
     missing: core.customResources.missing,
-    resources: createResources({ registry, dispatch, clock }),
+    resources: createResources({ registry, dispatch, clock, encodings: new RecentEncodings(clock, core.memory) }),
     aggregated,
     documents: liveDocuments({ kinds, aggregated, address }),
     health: createHealth(readinessChecks(core, options)),
