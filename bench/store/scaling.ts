@@ -1,7 +1,8 @@
 /**
  * Measures how the throughput of puts and linearizable reads scales along four axes: 1, 3 or 5 members; 10 to 10,000
  * clients (one connection each); 1,000 to 1,000,000 keys; and values of 100 B to 1 MB. Usage: `node
- * bench/dist/store/scaling.js [--node PATH] [--peer-etcd PATH] [--seconds S] [--out FILE] [axes…]`.
+ * bench/dist/store/scaling.js [--node PATH] [--peer-etcd PATH] [--seconds S] [--out FILE] [AXIS[=VALUE]…]`. For example,
+ * `values=1000000` measures only values of 1 MB.
  *
  * The results are coarse: each data point is one short round per store, validated like the rounds of the other store
  * benchmarks. If a point cannot be measured, the reason is printed.
@@ -13,6 +14,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { errorMessageOf } from '@flotilla/base';
 import type { Teardown } from '#support/cluster.js';
+import { programPath } from '#support/programs.js';
 import { type Machine, describeMachine } from '../report.ts';
 import { endWithScopes, withScope } from '#support/scope.js';
 import { type Generator, type UnaryRow, openGenerator } from './load/generator.ts';
@@ -179,11 +181,22 @@ interface Order {
   readonly seconds: number;
 }
 
+/** Returns the points that an argument selects: all of an axis (`values`), or one (`values=1000000`). */
+function selectPoints(argument: string): readonly Where[] {
+  const [axis = '', value] = argument.split('=');
+  const found = axes[axis];
+  if (!found) throw new Error(`unknown axis ${axis}; the axes are ${Object.keys(axes).join(', ')}`);
+  const all = found.points.map((point) => ({ axis, at: found.labelOf(point), point }));
+  const selected = all.filter(({ at }) => value === undefined || at === Number(value));
+  if (selected.length > 0) return selected;
+  throw new Error(`the values of ${axis} are ${all.map(({ at }) => at).join(', ')}`);
+}
+
 async function main(): Promise<void> {
   const { values, positionals } = parseArgs({
     options: {
       node: { type: 'string', default: process.execPath },
-      'peer-etcd': { type: 'string', default: 'etcd' },
+      'peer-etcd': { type: 'string', default: programPath('etcd') },
       seconds: { type: 'string', default: '2' },
       out: { type: 'string' },
     },
@@ -191,23 +204,18 @@ async function main(): Promise<void> {
   });
   const seconds = Number(values.seconds);
   if (!Number.isInteger(seconds) || seconds < 1) throw new Error('--seconds must be a positive integer');
-  const unknown = positionals.filter((name) => !axes[name]);
-  if (unknown.length > 0)
-    throw new Error(`unknown axis ${unknown.join(', ')}; the axes are ${Object.keys(axes).join(', ')}`);
-  const names = positionals.length > 0 ? positionals : Object.keys(axes);
+  const selected = (positionals.length > 0 ? positionals : Object.keys(axes)).flatMap(selectPoints);
   const node = spawnSync(values.node, ['--version'], { encoding: 'utf8' }).stdout.trim();
   const machine: Machine = { ...describeMachine(values['peer-etcd']), node };
   const commands = memberCommands({ node: values.node, peerEtcd: values['peer-etcd'] });
   const measured: Measured[] = [];
-  for (const axis of names) {
-    for (const point of axes[axis]?.points ?? []) {
-      const where = { axis, at: axes[axis]?.labelOf(point) ?? NaN, point };
-      measured.push(...(await withScope((scope) => measurePoint(scope, where, { commands, seconds }))));
-    }
+  for (const where of selected) {
+    measured.push(...(await withScope((scope) => measurePoint(scope, where, { commands, seconds }))));
   }
   process.stdout.write(`Calls a second, Node ${node} beside etcd ${machine.etcd}\n`);
-  for (const axis of names) process.stdout.write(`\n${tableOf(axis, measured)}\n`);
-  const whole = names.length === Object.keys(axes).length;
+  for (const axis of new Set(selected.map((where) => where.axis)))
+    process.stdout.write(`\n${tableOf(axis, measured)}\n`);
+  const whole = positionals.length === 0;
   const kept = fileURLToPath(new URL(`../../results/scaling-node${parseNodeMajorVersion(node)}.json`, import.meta.url));
   const file = values.out ?? (whole ? kept : undefined);
   if (file === undefined) return;
