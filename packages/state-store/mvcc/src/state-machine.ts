@@ -4,7 +4,7 @@
  * result of an entry depends only on the entry and the state.
  */
 import { assert } from '@flotilla/base';
-import { clampInteger, etcdserverpb, fromId, fromUnsignedId, toId } from '@flotilla/wire';
+import { type Encoded, clampInteger, etcdserverpb, fromId, fromUnsignedId, toId } from '@flotilla/wire';
 import { type AlarmChange, AlarmTable, applyAlarm, forbiddenBy } from './alarms.ts';
 import { applyAuth, authenticate } from './auth/apply-auth.ts';
 import { type AuthChanges, AuthState } from './auth/auth-state.ts';
@@ -189,7 +189,7 @@ export class StateMachine implements Store {
     }
   }
 
-  encodedPoint(request: RangeRequest, header: Uint8Array, caller?: Caller): Outcome<Uint8Array> {
+  encodedPoint(request: RangeRequest, header: Uint8Array, caller?: Caller): Outcome<Encoded> {
     const opened = this.#openRange(request, caller);
     if (!opened.ok) return opened;
     const { view } = opened.response;

@@ -2,7 +2,7 @@
  * The interface of the store, which is the replicated state machine behind the etcd API. `state-machine.ts` implements
  * it.
  */
-import type { etcdserverpb } from '@flotilla/wire';
+import type { Encoded, etcdserverpb } from '@flotilla/wire';
 import type { Alarm } from './alarms.ts';
 import type { AuthView } from './auth/auth-state.ts';
 import type { MembershipView } from './membership.ts';
@@ -106,7 +106,7 @@ export interface Store {
    * Like {@link range}, for a request that satisfies `isPlainPoint`. Returns the encoded `RangeResponse`.
    * @param header the encoded response header for the store's revision
    */
-  encodedPoint(request: RangeRequest, header: Uint8Array, caller?: Caller): Outcome<Uint8Array>;
+  encodedPoint(request: RangeRequest, header: Uint8Array, caller?: Caller): Outcome<Encoded>;
   /**
    * Like {@link range}, but only pins the revision. The response is then read in slices, between which entries may be
    * applied.

@@ -199,7 +199,7 @@ t.test('the list of leases is sorted by expiry time on the leader, and by ID on 
   const list = (): bigint[] => {
     const reading = store.readLeaseList(lessor.expiryMs);
     Array.from(reading.measure(() => new Uint8Array(0), Infinity));
-    const bytes = Buffer.concat([...reading.pieces(1000)].filter((piece) => piece !== undefined));
+    const bytes = Buffer.concat([...reading.pieces(1000)].flatMap((pieces) => pieces ?? []));
     return etcdserverpb.LeaseLeasesResponse.decode(bytes).leases.map(({ ID }) => toId(ID));
   };
   grant(store, 7n, 30);

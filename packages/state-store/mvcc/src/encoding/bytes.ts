@@ -48,3 +48,6 @@ export function readUint32(source: Uint8Array, offset: number): number {
     ((source[offset + 1] as number) << 16) | ((source[offset + 2] as number) << 8) | (source[offset + 3] as number);
   return high + rest;
 }
+
+/** An encoded version that is longer than this never changes once it has been read, so responses send it uncopied. */
+export const lastingBytes = 512 * 1024;

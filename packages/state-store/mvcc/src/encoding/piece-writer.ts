@@ -1,7 +1,13 @@
 /** Writes a protobuf message of a known length as a series of buffers, so that it can be sent while it is written. */
 import { assert } from '@flotilla/base';
-import { noBytes } from './bytes.ts';
+import { lastingBytes, noBytes } from './bytes.ts';
 import { varintLength, writeVarint } from './varint.ts';
+
+/**
+ * The next pieces of a message, which must be sent together, or undefined if the slice is used up. Only a piece that has
+ * been sent counts toward the clients' budget, so none may wait behind another.
+ */
+export type Pieces = readonly Uint8Array[] | undefined;
 
 export class PieceWriter {
   readonly #pieceBytes: number;
@@ -25,11 +31,10 @@ export class PieceWriter {
     return this.#pieces.splice(0);
   }
 
-  /** Returns the remaining pieces, after the whole message has been written. */
-  end(): readonly Uint8Array[] {
+  /** Finishes the last piece, after the whole message has been written. */
+  end(): void {
     assert(this.#unwrittenBytes === 0, 'a response is shorter than it was measured');
     this.#finishPiece();
-    return this.take();
   }
 
   bytes(bytes: Uint8Array): void {
@@ -43,7 +48,15 @@ export class PieceWriter {
     this.#start(tag, length);
   }
 
+  /** Writes a field. Content that is longer than `lastingBytes` becomes a piece itself, and must never change. */
   field(tag: number, content: Uint8Array): void {
+    if (content.length > lastingBytes) {
+      this.fieldStart(tag, content.length);
+      this.#finishPiece();
+      this.#pieces.push(content);
+      this.#unwrittenBytes -= content.length;
+      return;
+    }
     this.#reserve(1 + varintLength(content.length) + content.length);
     this.#start(tag, content.length);
     this.#copy(content);
@@ -64,8 +77,7 @@ export class PieceWriter {
     assert(length <= this.#unwrittenBytes, 'a response is longer than it was measured');
     if (this.#at + length > this.#buffer.length) {
       if (16 * length > this.#pieceBytes) {
-        // A large field ends the current piece. Only a piece that has been sent counts toward the clients' budget, so
-        // the field must not wait here behind an earlier piece.
+        // A large field ends the current piece, so that it does not wait here without counting toward the budget.
         const before = this.#buffer.subarray(0, this.#at);
         this.#buffer = Buffer.allocUnsafe(before.length + length);
         this.#buffer.set(before);

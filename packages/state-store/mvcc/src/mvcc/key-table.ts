@@ -8,6 +8,7 @@
  * version is read from the history.
  */
 import { assert } from '@flotilla/base';
+import { lastingBytes } from '../encoding/bytes.ts';
 import { keyOffset } from './key-value.ts';
 import { readKeyWord } from './key-words.ts';
 import { type Handle, Slabs } from './slabs.ts';
@@ -175,6 +176,13 @@ export class KeyTable {
     const handle = this.#handle(id);
     const offset = this.slabs.offsetOf(handle);
     return this.slabs.bytesOf(handle).subarray(offset, offset + this.newestLength(id));
+  }
+
+  /** Like {@link newestBytes}, but the bytes of a version longer than `lastingBytes` never change. */
+  lendNewest(id: KeyId): Uint8Array {
+    const bytes = this.newestBytes(id);
+    if (bytes.length > lastingBytes) this.slabs.lend(this.#handle(id));
+    return bytes;
   }
 
   keyLength(id: KeyId): number {

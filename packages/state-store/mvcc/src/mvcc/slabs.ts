@@ -11,9 +11,11 @@
  * a linked list, with the link in the first two bytes of each slot.
  */
 import { assert } from '@flotilla/base';
+import { lastingBytes } from '../encoding/bytes.ts';
 
 const minChunkBytes = 64 * 1024;
-const maxChunkBytes = 1024 * 1024;
+/** The size of the largest chunk with slots. A string longer than `lastingBytes` therefore has a chunk to itself. */
+const maxChunkBytes = 2 * lastingBytes;
 /**
  * The largest slot size, in bytes. Values up to this size reuse freed slots, so V8's garbage collector sees no new
  * allocations.
@@ -38,6 +40,8 @@ class Chunk {
   freshSlot = 0;
   /** The chunk's position in its size class's `open` list, or -1 if the chunk is full. */
   openAt = -1;
+  /** True if the chunk's only slot must not be reused, because a response may still refer to it. */
+  isLent = false;
 
   constructor(slotBytes: number, slotCount: number) {
     const buffer = new ArrayBuffer(slotBytes * slotCount);
@@ -89,7 +93,7 @@ export class Slabs {
     const chunk = this.#chunk(index);
     const slot = handle % slotsPerHandle;
     chunk.usedSlots--;
-    if (chunk.slotBytes > maxSlotBytes) return this.#dropChunk(index);
+    if (chunk.slotBytes > maxSlotBytes || chunk.isLent) return this.#dropChunk(index);
 
     const at = slot * chunk.slotBytes;
     chunk.bytes[at] = chunk.freeSlot >>> 8;
@@ -110,6 +114,13 @@ export class Slabs {
       }
       this.#dropChunk(index);
     }
+  }
+
+  /** Keeps the bytes of a string longer than `lastingBytes` unchanged, even after its handle is freed. */
+  lend(handle: Handle): void {
+    const chunk = this.#chunk(Math.floor(handle / slotsPerHandle));
+    assert(chunk.slotCount === 1, 'a slot that shares its chunk is lent');
+    chunk.isLent = true;
   }
 
   /** Returns the buffer that contains a handle's bytes. They start at {@link offsetOf}. */

@@ -113,11 +113,14 @@ export class View {
     return this.#hasNewest(id) ? this.keyspace.table.versionLength(id) : this.bytes(id, slice).length;
   }
 
-  /** Returns the key's version as an encoded `mvccpb.KeyValue`, which is valid until the keyspace next changes. */
+  /**
+   * Returns the key's version as an encoded `mvccpb.KeyValue`. Its bytes are valid until the keyspace next changes, or
+   * for good if they are longer than `lastingBytes`.
+   */
   bytes(id: KeyId, slice: Slice): Uint8Array {
     const { table, history } = this.keyspace;
     const isNewest = this.#hasNewest(id);
-    if (isNewest && table.valueLength(id) > 0) return table.newestBytes(id);
+    if (isNewest && table.valueLength(id) > 0) return table.lendNewest(id);
     const revision = isNewest ? { main: table.modRevision(id), sub: table.sub(id) } : (this.#older(id) as Revision);
     const bytes = history.version(revision);
     slice.left -= workOf.page + workOf.copy(bytes.length);

@@ -2,7 +2,8 @@
  * Encodes responses as protobuf. Most contain only a header, or repeat the same empty response for many puts, and these
  * are assembled at once. A response with key-value pairs is described as a tree of parts, which a `Reading` fills in.
  */
-import { etcdserverpb } from '@flotilla/wire';
+import { Encoded, etcdserverpb } from '@flotilla/wire';
+import { lastingBytes } from '../encoding/bytes.ts';
 import { framedLength, headerTag, withHeader, writeFramed } from '../encoding/framing.ts';
 import { varintLength, writeVarint } from '../encoding/varint.ts';
 import type { KeyId } from '../mvcc/key-table.ts';
@@ -54,8 +55,14 @@ export function encodeAnswer(type: AnsweredType, response: object, header: Uint8
 }
 
 /** Encodes the response to a Range request for one key, whose encoded version is given if it exists. */
-export function encodePoint(header: Uint8Array, version: Uint8Array | undefined): Uint8Array {
-  if (!version) return withHeader(header, undefined);
+export function encodePoint(header: Uint8Array, version: Uint8Array | undefined): Encoded {
+  if (!version) return new Encoded(withHeader(header, undefined));
+  if (version.length > lastingBytes) {
+    const start = Buffer.allocUnsafe(1 + varintLength(version.length));
+    start[0] = rangeTags.kvs;
+    writeVarint(start, 1, version.length);
+    return new Encoded(withHeader(header, start), version, encodeTotals({ more: false, count: 1 }));
+  }
   const bytes = Buffer.allocUnsafe(framedLength(header.length) + framedLength(version.length) + 2);
   const at = writeFramed(bytes, writeFramed(bytes, 0, { tag: headerTag, content: header }), {
     tag: rangeTags.kvs,
@@ -63,7 +70,7 @@ export function encodePoint(header: Uint8Array, version: Uint8Array | undefined)
   });
   bytes[at] = rangeTags.count;
   bytes[at + 1] = 1;
-  return bytes;
+  return new Encoded(bytes);
 }
 
 export function encodeTotals({ more, count }: Totals): Uint8Array {

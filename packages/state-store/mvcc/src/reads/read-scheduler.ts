@@ -5,6 +5,7 @@
  */
 import type { ClientBudget } from '@flotilla/base';
 import { type PieceSink, RpcError, StatusCode } from '@flotilla/wire';
+import type { Pieces } from '../encoding/piece-writer.ts';
 import type { PinnedRead } from './reading.ts';
 import { sliceWork } from '../mvcc/slice.ts';
 
@@ -158,11 +159,11 @@ export class Job {
     await this.pause();
   }
 
-  /** Writes pieces to a sink as fast as the client reads. An undefined piece means that the slice is used up. */
-  async send(pieces: Iterable<Uint8Array | undefined>, sink: PieceSink): Promise<void> {
-    for (const piece of pieces) {
-      if (!piece) await this.pause({ isFirst: true });
-      else if (sink.write(piece)) await this.pause();
+  /** Writes pieces to a sink as fast as the client reads. */
+  async send(message: Iterable<Pieces>, sink: PieceSink): Promise<void> {
+    for (const pieces of message) {
+      if (!pieces) await this.pause({ isFirst: true });
+      else if (pieces.map((piece) => sink.write(piece)).every(Boolean)) await this.pause();
       else await this.waitForClient(sink.drained());
     }
   }

@@ -4,7 +4,7 @@
  * refused unread. The second pass produces the bytes piece by piece, so the whole response is never in memory.
  */
 import { framedLength, headerTag } from '../encoding/framing.ts';
-import { PieceWriter } from '../encoding/piece-writer.ts';
+import { PieceWriter, type Pieces } from '../encoding/piece-writer.ts';
 import type { KeyId } from '../mvcc/key-table.ts';
 import { type KeyVersion, encodeInto, encodedLength } from '../mvcc/key-value.ts';
 import type { Pin } from '../mvcc/pins.ts';
@@ -58,10 +58,11 @@ export class Reading implements PinnedRead {
   }
 
   /** Yields the measured response in pieces of about `pieceBytes`, and undefined when the slice is used up. */
-  *pieces(pieceBytes: number): Generator<Uint8Array | undefined, void> {
+  *pieces(pieceBytes: number): Generator<Pieces, void> {
     const out = new PieceWriter(this.#length, pieceBytes);
     yield* this.#write(this.#parts, out);
-    yield* out.end();
+    out.end();
+    if (out.hasPieces) yield out.take();
   }
 
   *#measure(parts: readonly Part[], maxBytes: number): Generator<void, number> {
@@ -106,7 +107,7 @@ export class Reading implements PinnedRead {
     }
   }
 
-  *#write(parts: readonly Part[], out: PieceWriter): Generator<Uint8Array | undefined, void> {
+  *#write(parts: readonly Part[], out: PieceWriter): Generator<Pieces, void> {
     for (const part of parts) {
       if (part.kind === 'bytes') out.bytes(part.bytes);
       else if (part.kind === 'field') out.field(part.tag, part.content);
@@ -115,12 +116,12 @@ export class Reading implements PinnedRead {
         out.fieldStart(part.tag, part.length);
         yield* this.#write(part.parts, out);
       }
-      if (out.hasPieces) yield* out.take();
+      if (out.hasPieces) yield out.take();
       if ((this.slice.left -= workOf.copy(0)) <= 0) yield;
     }
   }
 
-  *#writeVersions(part: VersionsPart, out: PieceWriter): Generator<Uint8Array | undefined, void> {
+  *#writeVersions(part: VersionsPart, out: PieceWriter): Generator<Pieces, void> {
     const { slice } = this;
     const { read } = part;
     let left = part.keyCount;
@@ -129,7 +130,7 @@ export class Reading implements PinnedRead {
       const ids = batch ?? [];
       for (let i = 0; i < ids.length; i++) {
         this.#writeVersion(part, ids[i] as KeyId, out);
-        if (out.hasPieces) yield* out.take();
+        if (out.hasPieces) yield out.take();
         if (slice.left <= 0) yield;
       }
       if ((left -= ids.length) === 0) break;

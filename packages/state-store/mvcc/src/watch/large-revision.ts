@@ -3,7 +3,7 @@
  * again, as fast as the client takes them.
  */
 import { Encoded, Paced, type PieceSink, type ResponseSink } from '@flotilla/wire';
-import { PieceWriter } from '../encoding/piece-writer.ts';
+import { PieceWriter, type Pieces } from '../encoding/piece-writer.ts';
 import { type Job, pieceBytes } from '../reads/read-scheduler.ts';
 import { type Slice, workOf } from '../mvcc/slice.ts';
 import { intervalContains } from '../requests/interval.ts';
@@ -41,15 +41,16 @@ export async function sendLargeRevision(large: LargeRevision, sending: LargeSend
   else if (!sink.write(await response.whole())) await job.waitForClient(sink.drained());
 }
 
-function* piecesOf(large: LargeRevision, start: Uint8Array, slice: Slice): Generator<Uint8Array | undefined, void> {
+function* piecesOf(large: LargeRevision, start: Uint8Array, slice: Slice): Generator<Pieces, void> {
   const out = new PieceWriter(start.length + large.bytes, pieceBytes);
   out.bytes(start);
   for (const event of eventsOf(large, slice)) {
     if (event) out.bytes(event);
     else yield;
-    if (out.hasPieces) yield* out.take();
+    if (out.hasPieces) yield out.take();
   }
-  yield* out.end();
+  out.end();
+  if (out.hasPieces) yield out.take();
 }
 
 async function sendFragments(

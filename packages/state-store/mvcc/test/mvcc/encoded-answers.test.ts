@@ -2,6 +2,7 @@
  * Checks that the responses that the store assembles from raw bytes decode to the same messages as the generated
  * protobuf code produces.
  */
+import assert from 'node:assert';
 import fc from 'fast-check';
 import t from 'tap';
 import { etcdserverpb } from '@flotilla/wire';
@@ -30,7 +31,14 @@ t.test('encodedPoint and encodeAnswer produce the same responses as the generate
       if (asked.type === 'range') {
         if (!isPlainPoint(asked.request)) continue;
         const encoded = store.encodedPoint(asked.request, headerOf(store.revision));
-        if (!isSame('range', store.range(asked.request), encoded)) return false;
+        if (
+          !isSame(
+            'range',
+            store.range(asked.request),
+            encoded.ok ? { ...encoded, response: encoded.response.bytes } : encoded,
+          )
+        )
+          return false;
         compared++;
         continue;
       }
@@ -78,3 +86,23 @@ function isSame(
     asPlain(message.encode(expected).finish()) === asPlain(encoded.response) && outcome.revision === encoded.revision
   );
 }
+
+t.test('a large value is sent without a copy, and its bytes survive later writes of the key', (t) => {
+  const store = createStore();
+  const request = { key: Buffer.from('large') };
+  const valueOf = (fill: number): Buffer => Buffer.alloc(600_000, fill);
+  const put = (fill: number): unknown => execute(store, { type: 'put', request: { ...request, value: valueOf(fill) } });
+  put(1);
+  const [point, range] = [store.encodedPoint(request, headerOf(store.revision)), store.readRange(request)];
+  assert(point.ok && range.ok);
+  Array.from(range.response.measure(headerOf, Infinity));
+  const [first = [], ...rest] = [...range.response.pieces(1024)].filter((pieces) => pieces !== undefined);
+  t.ok(first[1] && first[1].buffer === point.response.parts[1]?.buffer, 'it leaves together with the header');
+  for (const fill of [2, 3]) put(fill);
+  for (const bytes of [point.response.bytes, Buffer.concat([...first, ...rest.flat()])]) {
+    const { header: answered, kvs, count } = etcdserverpb.RangeResponse.decode(bytes);
+    t.same([Number(answered?.revision), Number(count), kvs.length], [2, 1, 1]);
+    t.ok(valueOf(1).equals(kvs[0]?.value ?? Buffer.of()));
+  }
+  t.end();
+});

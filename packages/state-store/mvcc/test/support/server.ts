@@ -159,8 +159,8 @@ export function readWhole(
     for (; step.done !== true; step = measuring.next()) nextSlice();
     if (!step.value.ok) return step.value;
     const pieces = [];
-    for (const piece of reading.pieces(64)) {
-      if (piece) pieces.push(piece);
+    for (const next of reading.pieces(64)) {
+      if (next) pieces.push(...next);
       else nextSlice();
     }
     const { header: _, ...response } = withNumbers(responseTypes[type].decode(Buffer.concat(pieces))) as RangeResponse;

@@ -29,8 +29,8 @@ export function createAnswerer(member: Member): Answerer {
         return paced;
       }
       const pieces: Uint8Array[] = [];
-      for (const piece of reading.pieces(pieceBytes)) {
-        if (piece) pieces.push(piece);
+      for (const next of reading.pieces(pieceBytes)) {
+        if (next) pieces.push(...next);
         else await job.pause({ isFirst: true });
       }
       return new Encoded(...pieces);

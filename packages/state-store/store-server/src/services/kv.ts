@@ -65,7 +65,7 @@ export function kvHandlers(member: Member): Handlers<typeof kvService> {
     }
     const { response } = requireAnswer(store.encodedPoint(request, encodedHeader(store.revision), caller));
     scheduler.spend(workOf.copy(response.length));
-    return new Encoded(response);
+    return response;
   }
 
   function rejectCostlyCompares(request: etcdserverpb.TxnRequest): void {
