@@ -30,21 +30,25 @@ export class RecentEncodings {
   }
 
   /**
-   * Returns the encoding of an object version, and calls `encode` only if it is not kept.
+   * Returns the encodings of some object versions in one buffer, and calls `encode` only for those that are not kept.
+   * The same versions in the same order need no new buffer, which saves V8 a full collection for every few lists.
    * @param form a key that identifies everything other than the object version that affects the encoding
    */
-  get(version: Version, form: string, encode: () => Buffer): Buffer {
-    const known = this.#byForm.get(form)?.get(version);
-    if (known) return known;
-    const encoded = encode();
-    const bytes = this.#bytes + encoded.length + entryBytes;
-    if (bytes > this.#maxBytes) return encoded;
-    const encodings = this.#byForm.get(form) ?? new WeakMap<Version, Buffer>();
-    this.#byForm.set(form, encodings.set(version, withOwnMemory(encoded)));
+  join(versions: readonly Version[], form: string, encode: (version: Version) => Buffer): Buffer {
+    const kept = this.#byForm.get(form) ?? new WeakMap<Version, Buffer>();
+    const parts = versions.map((version) => kept.get(version) ?? encode(version));
+    const joined = joinParts(parts);
+    const bytes = this.#bytes + joined.length + versions.length * entryBytes;
+    if (bytes > this.#maxBytes || versions.every((version) => kept.has(version))) return joined;
+    const own = withOwnMemory(joined);
+    let end = 0;
+    for (const [index, version] of versions.entries())
+      kept.set(version, own.subarray(end, (end += parts[index]?.length ?? 0)));
+    this.#byForm.set(form, kept);
     this.#timer ??= this.#clock.after(encodingsKeptMs, () => this.#drop(), { unref: true });
     this.#bytes = bytes;
     this.#holding.set(bytes);
-    return encoded;
+    return own;
   }
 
   #drop(): void {
@@ -54,6 +58,18 @@ export class RecentEncodings {
     this.#bytes = 0;
     this.#holding.set(0);
   }
+}
+
+/** Concatenates buffers. If they lie next to each other in memory, the result shares that memory. */
+function joinParts(parts: readonly Buffer[]): Buffer {
+  const [first = Buffer.alloc(0)] = parts;
+  const { buffer, byteOffset: start } = first;
+  let end = start;
+  for (const part of parts) {
+    if (part.byteOffset !== end || part.buffer !== buffer) return Buffer.concat(parts);
+    end += part.length;
+  }
+  return Buffer.from(buffer, start, end - start);
 }
 
 /** Copies a slice of a larger allocation, because the slice would keep all of that alive. */

@@ -49,12 +49,11 @@ async function protobufList(
   const { kind, encodings } = rendering;
   const encode = protobufItemEncoder(type);
   const form = `${type.kind} ${kind.apiVersion}`;
-  const itemOf = (version: Version): Buffer => encodings.get(version, form, () => encode(bytesIn(kind, version)));
   const items: Buffer[] = [];
   function* encodeItems(): Generator<void, void> {
     for (const group of groupsOf(versions, sizeOfVersion)) {
       if (items.length > 0) yield;
-      items.push(Buffer.concat(group.map(itemOf)));
+      items.push(encodings.join(group, form, (version) => encode(bytesIn(kind, version))));
     }
   }
   // The size of the JSON stands in for that of the protobuf until the listener counts the finished response.

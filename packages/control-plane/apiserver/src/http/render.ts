@@ -78,7 +78,7 @@ export function renderWatchBatch(
   // A full batch is a part of the initial events or of a backlog, which other watchers reach in other iterations.
   const share: typeof sharedFrame =
     rendering.format === protobuf && isFullBatch(outputs)
-      ? (version, form, encode) => rendering.encodings.get(version, form, () => sharedFrame(version, form, encode))
+      ? (version, form, encode) => rendering.encodings.join([version], form, () => sharedFrame(version, form, encode))
       : sharedFrame;
   return outputs.flatMap((output, index) => renderWatchOutput(rendering, output, isFirst && index === 0, share));
 }

@@ -17,8 +17,9 @@ function open() {
   const encodings = new RecentEncodings(clock, memory);
   /** Asks for an encoding of 300 KB, and returns true if it was kept from an earlier call. */
   const isKept = (version: Version, form = 'a'): boolean => {
-    const fresh = Buffer.alloc(300_000);
-    return encodings.get(version, form, () => fresh) !== fresh;
+    let calls = 0;
+    encodings.join([version], form, () => (calls++, Buffer.alloc(300_000)));
+    return calls === 0;
   };
   return { clock, memory, encodings, isKept };
 }
@@ -60,9 +61,30 @@ t.test('a kept encoding does not keep a larger buffer alive', async (t) => {
   const { encodings } = open();
   const version = newVersion();
   const slice = (): Buffer => Buffer.alloc(1_000, 'ab').subarray(1, 4);
-  encodings.get(version, 'a', slice);
-  const kept = encodings.get(version, 'a', slice);
+  encodings.join([version], 'a', slice);
+  const kept = encodings.join([version], 'a', slice);
   t.strictSame([kept.toString(), kept.buffer.byteLength], ['bab', 3]);
+});
+
+t.test('kept and new encodings are joined in any order, and the same order shares its memory', async (t) => {
+  const { encodings } = open();
+  const versions = new Map(['a', 'bb', 'ccc', 'd'].map((key) => [key, { key } as Version]));
+  const join = (...keys: readonly string[]): Buffer =>
+    encodings.join(
+      keys.flatMap((key) => versions.get(key) ?? []),
+      'a',
+      ({ key }) => Buffer.from(key),
+    );
+  const first = join('a', 'bb', 'ccc');
+  t.equal(join('a', 'bb', 'ccc').buffer, first.buffer);
+  for (const keys of [
+    ['bb', 'ccc'],
+    ['a', 'ccc'],
+    ['ccc', 'a'],
+    ['a', 'd', 'ccc'],
+    ['a', 'bb', 'ccc'],
+  ])
+    t.equal(join(...keys).toString(), keys.join(''));
 });
 
 t.test('a repeated protobuf list has the changes since the first, in the shape that it asks for', async (t) => {
