@@ -68,6 +68,9 @@ export function handleVoteRequest(member: Member, message: VoteMessage): void {
     // A granted pre-vote carries the requested term. A rejection carries this member's term, so that a candidate with a
     // stale term catches up.
     member.messages.push({ ...answer, type: 'preVoteResponse', term: granted ? message.term : member.term });
+    // Two members whose pre-vote requests cross would both become candidates, and split the votes.
+    const givesWay = granted && member.role === 'preCandidate' && from < member.id;
+    if (givesWay) becomeFollower(member, { term: member.term, leader: noNode });
     return;
   }
   const response = { ...answer, type: 'voteResponse', term: member.term } as const;

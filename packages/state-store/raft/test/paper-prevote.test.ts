@@ -234,3 +234,19 @@ t.test('9.6: a member that granted a pre-vote can then vote for that candidate a
   t.match(raft.status(), { leader: 2n, lastIndex: 1 });
   t.end();
 });
+
+t.test('a pre-candidate that grants a pre-vote to a member with a lower ID ends its own campaign', (t) => {
+  for (const [from, lastIndex, role] of [
+    [1n, 1, 'follower'],
+    [1n, 0, 'candidate'],
+    [3n, 1, 'candidate'],
+  ] as const) {
+    const raft = solo({ id: 2n, preVote: true, entries: log(1) });
+    raft.campaign();
+    settle(raft);
+    raft.step({ ...ask, from, to: 2n, lastIndex });
+    raft.step({ type: 'preVoteResponse', from, to: 2n, term: 2, granted: true });
+    t.equal(raft.role, role, `asked by member ${from}, whose log ends at ${lastIndex}`);
+  }
+  t.end();
+});
