@@ -33,7 +33,7 @@ import type { MemberEnvironment } from './member/environment.ts';
 import type { StoreSettings } from './config/options.ts';
 import { authHandlers } from './services/auth.ts';
 import { countCalls } from './services/call-counts.ts';
-import { readableClients } from './services/client-version.ts';
+import { checkClientVersion } from './services/client-version.ts';
 import { clusterHandlers } from './services/cluster.ts';
 import { electionHandlers } from './services/election.ts';
 import { healthHandlers } from './services/health.ts';
@@ -43,6 +43,8 @@ import { leaseHandlers } from './services/lease.ts';
 import { localClient } from './services/local-client.ts';
 import { lockHandlers } from './services/lock.ts';
 import { maintenanceHandlers } from './services/maintenance.ts';
+import { type Precondition, withPreconditions } from './services/preconditions.ts';
+import { createElectionWait } from './services/require-leader.ts';
 import { messageOverheadBytes, watchHandlers } from './services/watch.ts';
 import { maxPeerMessageBytes, peerService } from './transport/peer-service.ts';
 
@@ -93,9 +95,15 @@ interface Serving {
 export function serveClients({ member, stopping, environment, servers }: Serving): HandlerMap {
   const mounted = new HandlerMap();
   const tables: ServiceTable[] = [];
+  const waitForElection = createElectionWait(member, environment.clock);
+  const checkMetadata: Precondition = (_request, context) => {
+    checkClientVersion(context);
+    return waitForElection(context);
+  };
   const add = <T extends ServiceTable>(table: T, handlers: Handlers<T>, guards: Guards = {}): void => {
-    const readable = readableClients(guardHandlers(member, { table, handlers, guards }));
-    const admitted = rejectedByLearners(member, { table, handlers: readable });
+    const guarded = guardHandlers(member, { table, handlers, guards });
+    const checked = withPreconditions({ table, handlers: guarded }, () => checkMetadata);
+    const admitted = rejectedByLearners(member, { table, handlers: checked });
     servers.client.add(table, admitted);
     mounted.add(table, admitted);
     tables.push(table);

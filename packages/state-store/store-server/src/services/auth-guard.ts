@@ -4,15 +4,9 @@
  * listed is not checked here.
  */
 import { toRpcError } from '@flotilla/mvcc';
-import {
-  type CallContext,
-  type Handlers,
-  Pushed,
-  type ServiceTable,
-  etcdserverpb,
-  pushStreamHandler,
-} from '@flotilla/wire';
+import { type CallContext, type Handlers, type ServiceTable, etcdserverpb } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
+import { type Service, withPreconditions } from './preconditions.ts';
 
 type Access = 'caller' | 'root';
 
@@ -56,12 +50,10 @@ export const maintenanceGuards: Guards = {
   Downgrade: 'root',
 };
 
-type Handler = (request: unknown, context: CallContext) => unknown;
-
 /** Wraps handlers so that they check the caller first. */
 export function guardHandlers<T extends ServiceTable>(
   { authentication }: Pick<Member, 'authentication'>,
-  { table, handlers, guards }: { readonly table: T; readonly handlers: Handlers<T>; readonly guards: Guards },
+  { table, handlers, guards }: Service<T> & { readonly guards: Guards },
 ): Handlers<T> {
   const admit = async (access: Access, context: CallContext): Promise<void> => {
     const caller = await authentication.callerOf(context);
@@ -71,31 +63,10 @@ export function guardHandlers<T extends ServiceTable>(
     if (rejected) throw toRpcError(rejected);
   };
 
-  const result: Record<string, unknown> = { ...handlers };
-  for (const [name, guard] of Object.entries(guards)) {
-    const handler = result[name] as Handler | Pushed<unknown, unknown> | undefined;
-    const method = table[name];
-    if (!handler || !method) continue;
+  return withPreconditions({ table, handlers }, (name) => {
+    const guard = guards[name];
+    if (!guard) return undefined;
     const accessOf = typeof guard === 'function' ? guard : () => guard;
-    if (handler instanceof Pushed) {
-      result[name] = pushStreamHandler<unknown, unknown>(async (request, sink, context) => {
-        await admit(accessOf(request), context);
-        await handler.handler(request, sink, context);
-      });
-      continue;
-    }
-    const unary: Handler = async (request, context) => {
-      await admit(accessOf(request), context);
-      return await handler(request, context);
-    };
-    const stream: Handler = async function* (request, context): AsyncGenerator<unknown, void> {
-      await admit(accessOf(request), context);
-      yield* handler(request, context) as AsyncIterable<unknown>;
-    };
-    const slow = method.kind === 'unary' ? unary : stream;
-    const guardedHandler: Handler = (request, context) =>
-      (authentication.state.enabled ? slow : handler)(request, context);
-    result[name] = guardedHandler;
-  }
-  return result as Handlers<T>;
+    return (request, context) => (authentication.state.enabled ? admit(accessOf(request), context) : undefined);
+  });
 }
