@@ -12,11 +12,19 @@ export interface KubeFlags extends ClusterChoice {
   readonly namespace: string;
 }
 
+/**
+ * Returns a given `--state-dir` in a spelling that differs from the default. Only the value is passed on to the code
+ * that chooses a cluster, which takes `nearestStateBase` to mean that the flag was not given.
+ */
+function distinguishFromDefault(directory: string): string {
+  return directory === nearestStateBase ? `${directory}/` : directory;
+}
+
 export function withState(command: Command): Command {
   const option = new Option(
     '--state-dir <directory>',
     "directory with one subdirectory of state for each cluster, or a project's .flotilla directory to use that project's clusters",
-  );
+  ).argParser(distinguishFromDefault);
   return command.addOption(
     option.default(nearestStateBase, 'the current project, whose state is in $XDG_STATE_HOME/flotilla'),
   );

@@ -20,7 +20,8 @@ export const isShellDirectoryRemoved = firstDirectory === undefined;
 
 /**
  * The default value of `--state-dir`. It refers to the project in the working directory, or else to the user's nearest
- * project in a parent directory if that project has a cluster, similar to how git finds `.git`.
+ * project in a parent directory if that project has a cluster, similar to how git finds `.git`. A given flag never
+ * has exactly this value, because `withState` respells it.
  */
 export const nearestStateBase = findStateBase(shellDirectory) ?? projectMarker;
 

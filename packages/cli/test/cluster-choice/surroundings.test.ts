@@ -54,6 +54,13 @@ void t.test("a running local cluster takes precedence over the machine's state i
   t.equal(choice.chooseMachine({ stateDir: root })?.root, root, 'unless --state-dir names the machine');
 });
 
+void t.test('a --state-dir that equals the default still overrides $KUBECONFIG and the machine', async (t) => {
+  const line = 'delete pod web --state-dir .flotilla';
+  t.match(await failure(line, { env: { KUBECONFIG: `${home}/other` } }), /^no cluster is up in the project /);
+  pretendPaths(t, { '/run/flotilla': true, '/var/lib/flotilla/machine.json': false });
+  t.match(await failure(line), /^no cluster is up in the project /);
+});
+
 void t.test('on a worker, a command that needs a kubeconfig asks for a server or for --kubeconfig', async (t) => {
   t.equal(
     await failure(`get pods --state-dir ${addMachine('worker').root}`),
