@@ -52,6 +52,7 @@ const mistakes: Readonly<Record<Mistake, (scene: Scene) => Promise<readonly stri
     const { fleet, namespace, database, kubectl } = scene;
     await backUp(scene);
     await kubectl('delete', 'namespace', namespace);
+    await kubectl('create', 'namespace', namespace);
     await undelete(scene);
     await fleet.machine('a').run(['backup', 'restore-namespace', namespace, '--overwrite', '--yes']);
     return [...(await database.lostRows()), ...database.emptyStarts()];

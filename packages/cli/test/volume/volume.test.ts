@@ -2,7 +2,7 @@
 import { failure, flotilla, output, rows } from '../support/flotilla.ts';
 import { readFileSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
-import { persistentVolumeClaims, pods, resumeClaimAnnotation } from '@flotilla/api';
+import { namespaces, persistentVolumeClaims, pods, resumeClaimAnnotation } from '@flotilla/api';
 import { patchStatus } from '@flotilla/api-client/test/support/objects';
 import { until } from '@flotilla/base/test/support/until';
 import { createVolumeCluster, data } from '@flotilla/volumes/test/support/volume-cluster';
@@ -61,6 +61,7 @@ void t.test("volume list gives the trash's times in JSON, and marks a claim that
 
 void t.test('volume undelete needs --replace or --as if the claim has files', async (t) => {
   const { api, kubelets, files } = await serveVolumes(t);
+  await api.resource(namespaces).create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'default' } });
   kubelets.disk.set('a/pv-1_default_data', 'lost');
   t.match(await failure('volume undelete data'), /has files.*--as NAME/);
   t.match(await flotilla('volume undelete data --replace'), {

@@ -39,10 +39,11 @@ export interface Undeletion {
 }
 
 /**
- * Brings a claim's files back, and creates the claim and its namespace if they are missing.
+ * Brings a claim's files back, and creates the claim if it is missing.
  * @param wanted the former claim. Its `name` may instead be the ID of a directory of any namespace.
  * @returns the claim that has the files now
- * @throws OperatingError `VOLUME_UNUSABLE` unless exactly one directory matches, and the errors of `replaceClaim`
+ * @throws OperatingError `VOLUME_UNUSABLE` unless exactly one directory matches and its namespace exists, and the
+ *   errors of `replaceClaim`
  */
 export async function undeleteClaim(
   context: VolumeContext,
@@ -115,11 +116,14 @@ async function createClaim(
   target: ClaimName,
   { record, claim: original }: DetachedDirectory,
 ): Promise<PersistentVolumeClaim> {
-  const metadata = { name: target.namespace };
-  if (!(await unlessNotFound(api.resource(namespaces).get(metadata, { signal })))) {
-    await api.resource(namespaces).create({ apiVersion: 'v1', kind: 'Namespace', metadata }, { signal });
-    report(
-      `created namespace ${metadata.name} without its labels and policies: \`flotilla backup restore-namespace ${shellWord(metadata.name)}\` brings those back`,
+  // The trash does not record a namespace's labels, and a namespace without them would have no Pod Security.
+  if (!(await unlessNotFound(api.resource(namespaces).get({ name: target.namespace }, { signal })))) {
+    const word = shellWord(target.namespace);
+    throw unusableClaimError(
+      target,
+      `needs its namespace, which is missing. Create it from your manifest, or with ` +
+        `\`kubectl create namespace ${word}\`, and repeat this command. ` +
+        `\`flotilla backup restore-namespace ${word}\` then brings back its labels and policies`,
     );
   }
   if (!record)

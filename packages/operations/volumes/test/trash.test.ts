@@ -1,5 +1,5 @@
 /** Tests the commands for the trash and for unreferenced directories, and the findings about disks. */
-import { claimMetadataAnnotation, persistentVolumeClaims, statefulSets } from '@flotilla/api';
+import { claimMetadataAnnotation, namespaces, persistentVolumeClaims, statefulSets } from '@flotilla/api';
 import { create, mergePatch, patchStatus } from '@flotilla/api-client/test/support/objects';
 import { describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
@@ -16,6 +16,8 @@ import { type VolumeCluster, createVolumeCluster, data, holdKey } from './suppor
 
 const replace = (c: VolumeCluster, content: string) =>
   replaceClaim(c.context, data, { archive: () => [Buffer.from(content)], replace: true });
+const addNamespace = (c: VolumeCluster) =>
+  c.api.resource(namespaces).create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: data.namespace } });
 const trashed = (c: VolumeCluster) => [...c.kubelets.trash.values()].map(({ content }) => content);
 
 void t.test("undeleteClaim never guesses between directories, and never overwrites a claim's files", async (t) => {
@@ -41,8 +43,19 @@ void t.test('an interrupted undeleteClaim keeps the files, and can be repeated',
   t.strictSame([c.files(), trashed(c)], [['a/pv-data_new: old'], ['new']]);
 });
 
+void t.test('undeleteClaim refuses to recreate a namespace, which would lack its labels', async (t) => {
+  const c = await createVolumeCluster();
+  c.kubelets.trash.set('a/.trash_pv', { content: 'old', record: { reason: 'deleted', spec: { claimRef: data } } });
+  t.match(
+    await describeFailure(undeleteClaim(c.context, data, { replace: false })),
+    /^VOLUME_UNUSABLE: .*kubectl create namespace default.*backup restore-namespace default/,
+  );
+  t.strictSame([(await c.api.resource(namespaces).list()).items, trashed(c)], [[], ['old']]);
+});
+
 void t.test('undeleteClaim creates a missing claim, with a volume that no other claim can bind', async (t) => {
   const c = await createVolumeCluster('b');
+  await addNamespace(c);
   await replace(c, 'new');
   const copy = { ...data, name: 'copy' };
   c.kubelets.before['recover'] = () => patchStatus(c.api, persistentVolumeClaims, copy, { phase: 'Bound' });
@@ -98,6 +111,7 @@ void t.test('status suggests undeleting a claim that pods wait for, which keeps 
   const record = { reason: 'deleted', spec: { claimRef: { ...data, uid: 'first' } }, annotations };
   c.kubelets.trash.set('a/.trash_pv', { content: 'old', record });
   t.strictSame(await volumeFindings(c.context), []);
+  await addNamespace(c);
   await c.addUser('db', undefined);
   t.match(await volumeFindings(c.context), [{ code: 'claim-missing', remedy: /volume undelete \w{8}/ }]);
   c.kubelets.before['recover'] = () => patchStatus(c.api, persistentVolumeClaims, data, { phase: 'Bound' });
