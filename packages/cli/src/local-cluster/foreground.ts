@@ -44,6 +44,7 @@ import { flagsToChoose } from '../cluster-choice/choose-cluster.ts';
 import { detachedVariable } from '../terminal/parent.ts';
 import { type StartRequest, digestConfig } from './request.ts';
 import { serviceSpec } from './service.ts';
+import { applyTo, createInitialObjects, retryInitialObjects } from './start-objects.ts';
 import { openKubeConnection } from '@flotilla/api-client/raw-connection';
 
 export interface UpCommandOptions extends StartRequest, Interrupts {
@@ -58,7 +59,7 @@ export interface UpCommandOptions extends StartRequest, Interrupts {
   readonly waits?: CommandWaits | undefined;
   /**
    * Called once the cluster is ready and the next steps have been printed. `failure` is the error message if the
-   * `apply` manifest was rejected.
+   * `apply` manifest or an initial object was rejected.
    */
   readonly onReady: (failure?: string) => void;
 }
@@ -81,7 +82,8 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
   readRegistrySettings(config.images.registries ?? undefined);
   // Change to the project's root, so that relative paths in `apiServerFlags` don't depend on where `up` is run.
   if (stateDir === nearestStateBase) process.chdir(dirname(stateDir));
-  const initial = config.initialObjects ? readManifests(config.initialObjects) : [];
+  // Read the initial objects too, so that a mistake in their file shows before the cluster starts.
+  if (config.initialObjects) readManifests(config.initialObjects);
   const report = (text: string): void => screen.print(`${seconds().padStart(6)} s  ${text}`);
   const onProgress = createProgressReporter(screen, report);
   waits?.printWith(report);
@@ -129,30 +131,8 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
         const how =
           cluster.unready === undefined ? `after ${seconds()} s` : 'but not ready; `status` shows what is missing';
         const greeting = `Cluster ${config.name} is up ${how}. ${where}`;
-        // A rejected initial object causes only a warning, so that a user's webhook can't block the cluster's start.
-        await applyTo(cluster, initial, { tell: screen.print, onlyCreates: true }).catch((error: unknown) =>
-          screen.print(`Warning: ${config.initialObjects}: ${errorMessageOf(error)}`),
-        );
-        const failure = await applyTo(cluster, manifests, { tell: screen.print }).then(
-          () => undefined,
-          (error: unknown) => `the cluster is up, but applying ${apply} failed: ${errorMessageOf(error)}`,
-        );
+        const failure = await applyStartObjects(cluster, manifests, { ...options, screen, following });
         waits?.cancelTimeout();
-        const { manifests: folder } = config;
-        if (folder) {
-          following.run('manifests', async (stopped) => {
-            const { followManifestFolder } = await import('@flotilla/cluster/manifest-folder');
-            await followManifestFolder({
-              folder,
-              connect: () => openKubeConnection(cluster.state.privateKubeconfig),
-              showPath: pathWord,
-              tell: screen.print,
-              onProblem: (problem) => cluster.onProblem('manifests', problem),
-              clock: systemClock,
-              signal: AbortSignal.any([signal, stopped]),
-            });
-          });
-        }
         await show({ ...cluster, name: config.name, greeting, steps, failure }, { ...options, screen, following });
       },
     );
@@ -245,15 +225,46 @@ export function progressText(progress: Progress): string {
   return `${event.name} ${event.how}${again}`;
 }
 
-export async function applyTo(
-  { state }: Pick<LocalCluster, 'state'>,
+/**
+ * Creates the initial objects, applies `--apply`, and starts to follow the manifest folder. A failure never stops the
+ * cluster, so that a user's webhook can't block its start.
+ * @returns the message of the failure, if there was one
+ */
+async function applyStartObjects(
+  cluster: LocalCluster,
   manifests: readonly Manifest[],
-  options: { readonly tell: (line: string) => void; readonly onlyCreates?: boolean },
-): Promise<void> {
-  if (manifests.length === 0) return;
-  const { applyManifests } = await import('../objects/apply.ts');
-  const connection = await openKubeConnection(state.privateKubeconfig);
-  await applyManifests(connection, manifests, { namespace: 'default', ...options }).finally(() => connection.close());
+  { config, apply, screen, following, signal }: ShowOptions,
+): Promise<string | undefined> {
+  const { initialObjects, manifests: folder } = config;
+  const tell = screen.print;
+  const rejection = await createInitialObjects(cluster, initialObjects, tell).then(() => undefined, errorMessageOf);
+  const failure =
+    rejection === undefined
+      ? await applyTo(cluster, manifests, { tell }).then(
+          () => undefined,
+          (error: unknown) => `applying ${apply} failed: ${errorMessageOf(error)}`,
+        )
+      : [
+          rejection,
+          ...(apply === undefined ? [] : [`${apply} was not applied`]),
+          ...(folder ? ['The manifest folder waits for them'] : []),
+        ].join('. ');
+  following.run('manifests', async (stopped) => {
+    const ended = AbortSignal.any([signal, stopped]);
+    if (rejection !== undefined) await retryInitialObjects(cluster, initialObjects, { tell, signal: ended });
+    if (!folder || ended.aborted) return;
+    const { followManifestFolder } = await import('@flotilla/cluster/manifest-folder');
+    await followManifestFolder({
+      folder,
+      connect: () => openKubeConnection(cluster.state.privateKubeconfig),
+      showPath: pathWord,
+      tell,
+      onProblem: (problem) => cluster.onProblem('manifests', problem),
+      clock: systemClock,
+      signal: ended,
+    });
+  });
+  return failure && `the cluster is up, but ${failure}`;
 }
 
 interface ShownCluster extends LocalCluster {

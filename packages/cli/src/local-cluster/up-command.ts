@@ -136,12 +136,14 @@ function findReuseObstacle(
 async function reuse(request: StartRequest, { apply }: UpFlags, { screen, signal }: ProgramContext): Promise<void> {
   const tell = (line: string): void => screen.write(`${line}\n`);
   tell(`Cluster ${request.config.name} is up already.`);
-  if (apply === undefined) return;
-  const [{ applyTo }, { readManifests }] = await Promise.all([
-    import('./foreground.ts'),
+  const { initialObjects } = request.config;
+  if (apply === undefined && !initialObjects) return;
+  const [{ applyTo, createInitialObjects }, { readManifests }] = await Promise.all([
+    import('./start-objects.ts'),
     import('@flotilla/cluster/manifests'),
   ]);
-  await unlessAborted(applyTo(request, readManifests(apply), { tell }), signal);
+  await unlessAborted(createInitialObjects(request, initialObjects, tell), signal);
+  if (apply !== undefined) await unlessAborted(applyTo(request, readManifests(apply), { tell }), signal);
 }
 
 /**

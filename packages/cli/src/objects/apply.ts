@@ -6,21 +6,33 @@ import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-conne
 import type { Manifest } from '@flotilla/cluster/manifests';
 import { readMetadataFields, qualifiedKind } from './targets.ts';
 
-/**
- * Creates each object, or patches it to match the manifest. Calls `tell` with a result line for each object. With
- * `onlyCreates`, existing objects are left unchanged.
- */
+export interface ApplyOptions {
+  readonly namespace: string;
+  /** Receives a result line for each object. */
+  readonly tell: (line: string) => void;
+  /** If true, existing objects are left unchanged. */
+  readonly onlyCreates?: boolean;
+  /** Receives each failure, after which the next object is tried. Default: the first failure is thrown. */
+  readonly onRejected?: (manifest: Manifest, error: unknown) => void;
+}
+
+/** Creates each object, or patches it to match the manifest. */
 export async function applyManifests(
   connection: KubeConnection,
   manifests: readonly Manifest[],
-  options: { namespace: string; tell: (line: string) => void; onlyCreates?: boolean },
+  options: ApplyOptions,
 ): Promise<void> {
   const resources = await discoverResources(connection);
   for (const manifest of manifests) {
-    const resource = findKind(resources, manifest.apiVersion, manifest.kind);
-    const namespace = manifest.namespace ?? options.namespace;
-    const verb = await applyOne(connection, resource, { ...manifest, namespace }, options);
-    if (verb !== undefined) options.tell(`${qualifiedKind(resource)}/${manifest.name} ${verb}`);
+    try {
+      const resource = findKind(resources, manifest.apiVersion, manifest.kind);
+      const namespace = manifest.namespace ?? options.namespace;
+      const verb = await applyOne(connection, resource, { ...manifest, namespace }, options);
+      if (verb !== undefined) options.tell(`${qualifiedKind(resource)}/${manifest.name} ${verb}`);
+    } catch (error) {
+      if (!options.onRejected) throw error;
+      options.onRejected(manifest, error);
+    }
   }
 }
 

@@ -8,13 +8,13 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import t from 'tap';
 import { workload } from '../support/api.ts';
-import { write } from '../support/home.ts';
+import { project, write } from '../support/home.ts';
 
 const { progressText } = await import('../../dist/local-cluster/foreground.js');
 
 const map = (name: string) => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } });
 const list = (...items: readonly object[]) => ({ apiVersion: 'v1', kind: 'List', items });
-const initialObjects = write('initial.json', list(map('first'), map('first'), map('Bad!')));
+const initialObjects = write('initial.json', list(map('first'), map('first')));
 const config = {
   name: 'dev',
   processes: 'one',
@@ -43,7 +43,7 @@ void t.test(
     const parts = [
       /^ *\d+\.\d\d s {2}images will not run/m,
       /s {2}ready: elected, serving, and the first write was answered\n/,
-      /^configmap\/first created\nWarning: \S+initial\.json: .*"Bad!".*\ndeployment\.apps\/web created$/m,
+      /^configmap\/first created\ndeployment\.apps\/web created$/m,
       /\n\nCluster dev is up after [\d.]+ s\. In another terminal:\n\n {4}export KUBECONFIG=[^]*Ctrl-C here does\n\nDashboard: http:\S+\nLogs: \S+\/dev\/logs\n! the cluster is up, but applying web\.json failed: .*"Worse!"/,
     ];
     for (const part of parts) t.match(up.output.stdout, part);
@@ -150,6 +150,23 @@ void t.test('Ctrl-C makes flotilla up stop the cluster and its dashboard proxy, 
   t.equal((await up.pressCtrlC()).code, 0);
   t.equal(existsSync(`${root}/running.json`), false);
   await until(() => fetch(link).then(() => false, Boolean));
+});
+
+void t.test('a rejected initial object keeps back --apply and the manifest folder, but no other one', async (t) => {
+  // The first `up` has changed to the cluster's state directory.
+  process.chdir(project);
+  write('initial.json', list(map('Bad!'), map('policy')));
+  write('held/waiting.json', map('waiting'));
+  write('applied.json', map('applied'));
+  const again = start('up --config dev.json --apply applied.json --manifests held');
+  t.teardown(again.pressCtrlC);
+  await again.printed(/^! the cluster is up, but initial objects .*"Bad!".*applied\.json was not applied/m);
+  t.match(await failure('up --detach --apply applied.json'), /initial objects .*"Bad!"/);
+  const names = await output('get cm -o name');
+  t.match(names, /\/policy$/m);
+  t.notMatch(names, /\/(applied|waiting)$/m);
+  write('initial.json', list(map('policy')));
+  await again.printed(/^applied held\/waiting\.json$/m);
 });
 
 void t.test('progressText formats each event of a supervised process, such as a restart, as one line', async (t) => {

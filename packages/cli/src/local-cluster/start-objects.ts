@@ -1,0 +1,62 @@
+/**
+ * Applies the objects that `flotilla up` is given. The config's `initialObjects` may be policies and quotas, so
+ * `--apply` and the manifest folder are applied only once all of them exist.
+ */
+import { openKubeConnection } from '@flotilla/api-client/raw-connection';
+import { OperatingError, errorMessageOf, sleep, systemClock } from '@flotilla/base';
+import { type Manifest, readManifests } from '@flotilla/cluster/manifests';
+import type { LocalCluster } from '@flotilla/local-cluster';
+import type { ApplyOptions } from '../objects/apply.ts';
+
+type Tell = ApplyOptions['tell'];
+
+const retryMs = 2_000;
+
+export async function applyTo(
+  { state }: Pick<LocalCluster, 'state'>,
+  manifests: readonly Manifest[],
+  options: Omit<ApplyOptions, 'namespace'>,
+): Promise<void> {
+  if (manifests.length === 0) return;
+  const { applyManifests } = await import('../objects/apply.ts');
+  const connection = await openKubeConnection(state.privateKubeconfig);
+  await applyManifests(connection, manifests, { namespace: 'default', ...options }).finally(() => connection.close());
+}
+
+/**
+ * Creates the missing objects of the `initialObjects` manifest. A rejected object does not keep later ones back.
+ * @throws OperatingError `NOT_READY`, naming each rejected object
+ */
+export async function createInitialObjects(
+  cluster: Pick<LocalCluster, 'state'>,
+  file: string | null | undefined,
+  tell: Tell,
+): Promise<void> {
+  if (!file) return;
+  const rejections: string[] = [];
+  await applyTo(cluster, readManifests(file), {
+    tell,
+    onlyCreates: true,
+    onRejected: ({ kind, name }, error) => void rejections.push(`${kind} ${name}: ${errorMessageOf(error)}`),
+  });
+  if (rejections.length === 0) return;
+  throw new OperatingError('NOT_READY', `initial objects in ${file} were rejected: ${rejections.join('; ')}`);
+}
+
+/**
+ * Retries the initial objects until all exist or the signal is aborted, and shows the failure in `status` meanwhile.
+ * The user may correct the file, and a user's webhook rejects objects after a restart only until its pod runs again.
+ */
+export async function retryInitialObjects(
+  cluster: Pick<LocalCluster, 'state' | 'onProblem'>,
+  file: string | null | undefined,
+  { tell, signal }: { readonly tell: Tell; readonly signal: AbortSignal },
+): Promise<void> {
+  while (!signal.aborted) {
+    const problem = await createInitialObjects(cluster, file, tell).then(() => undefined, errorMessageOf);
+    if (signal.aborted) return;
+    cluster.onProblem('initial objects', problem);
+    if (problem === undefined) return;
+    await sleep(systemClock, retryMs, signal);
+  }
+}
