@@ -36,10 +36,11 @@ const compressors = [
 const magicBytes = 6;
 
 /**
- * Writes a claim's data to an archive file. An existing file is replaced only once the new archive is complete and
- * consistent. Errors from `readClaim` are rethrown.
- * @throws OperatingError `ARCHIVE_FAILED` if the target directory is missing or compression fails, or
- *   `ARCHIVE_INCONSISTENT` after writing a live copy that the claim's backup policy does not accept
+ * Writes a claim's data to an archive file. An existing file is replaced only once the new archive is complete,
+ * consistent and importable. Errors from `readClaim` are rethrown.
+ * @throws OperatingError `ARCHIVE_FAILED` if the target directory is missing, compression fails or an import would
+ *   reject the archive, or `ARCHIVE_INCONSISTENT` after writing a live copy that the claim's backup policy does not
+ *   accept
  */
 export async function exportClaim(
   context: VolumeContext,
@@ -51,18 +52,29 @@ export async function exportClaim(
     throw new OperatingError('ARCHIVE_FAILED', `there is no directory ${dirname(target)}: create it first`);
   const isAccepted = readBackupPolicy(await getVolume(context, claim)) === 'accept';
   let flaw: string | undefined;
+  let obstacle: string | undefined;
   const inspect = ({ changes, whyLive, whyNotRestorable }: VolumeAnswers['read']): void => {
-    if (whyNotRestorable !== undefined)
-      context.report(`Warning: an import will reject this archive, because ${whyNotRestorable}`);
+    obstacle = whyNotRestorable;
     if (changes !== '' && !isAccepted) flaw = whyLive ?? changes;
   };
   const tar = withProgress(context, readClaim(context, claim, { node, inspect }));
   const compressor = compressors.find(({ suffix }) => suffix.test(archive));
   const content = compressor ? filter([compressor.program, '-c'], tar) : tar;
+  const chooseSuffix = (): string => {
+    if (obstacle !== undefined) return '.unrestorable';
+    return flaw === undefined ? '' : '.inconsistent';
+  };
   let keptAs = '';
   if (archive === '-') await pipeline(tar, process.stdout, { end: false });
-  else if (isPlainFile(target)) keptAs = await writeOrSetAside(target, content, () => flaw === undefined);
+  else if (isPlainFile(target)) keptAs = await writeOrSetAside(target, content, chooseSuffix);
   else await writeOutputFile(target, content);
+  if (obstacle !== undefined) {
+    const remedy = `${keptAs && `It is kept as ${keptAs}. `}Correct that in the claim, and export it again`;
+    throw new OperatingError(
+      'ARCHIVE_FAILED',
+      `an import would reject the archive of claim ${nameKey(claim)}, because ${obstacle}. ${remedy}`,
+    );
+  }
   if (flaw === undefined) return;
   const advice = `${keptAs && `The live copy is kept as ${keptAs}. `}For a consistent one, stop the claim's pods first`;
   const text = `the archive of claim ${nameKey(claim)} may be inconsistent, because files changed during the copy (${flaw}). ${advice}`;
@@ -75,16 +87,16 @@ function isPlainFile(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false })?.isFile() ?? !lstatSync(path, { throwIfNoEntry: false });
 }
 
-/** Writes a file, which gets the suffix `.inconsistent` unless it turns out to be sound. Returns its path. */
+/** Writes a file, and returns its path. The suffix is chosen afterwards, and is empty if the content is sound. */
 async function writeOrSetAside(
   target: string,
   content: AsyncIterable<Uint8Array>,
-  isSound: () => boolean,
+  chooseSuffix: () => string,
 ): Promise<string> {
   const file = existsSync(target) ? realpathSync(target) : target;
   const draft = join(dirname(file), `.export-${randomUUID()}`);
   await writeOutputFile(draft, content);
-  const final = isSound() ? file : `${file}.inconsistent`;
+  const final = file + chooseSuffix();
   renameSync(draft, final);
   await syncDirectory(dirname(file));
   return final;

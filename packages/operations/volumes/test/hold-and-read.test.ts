@@ -406,3 +406,11 @@ void t.test(
     t.equal(readFileSync(archive, 'utf8'), 'old');
   },
 );
+
+void t.test('an export that an import would reject fails, and displaces no archive', async (t) => {
+  const c = await createVolumeCluster('a');
+  const archive = join(createDirectory(t, { 'x.tar': 'sound' }), 'x.tar');
+  c.kubelets.before['read'] = () => ({ whyNotRestorable: 'of a path' });
+  t.match(await describeFailure(exportClaim(c.context, data, { archive })), /^ARCHIVE_FAILED: .*because of a path/);
+  t.strictSame([readFileSync(archive, 'utf8'), readFileSync(`${archive}.unrestorable`, 'utf8')], ['sound', 'old']);
+});
