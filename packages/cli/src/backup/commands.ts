@@ -143,6 +143,7 @@ export function addVolumeRestore(volume: Command, context: ProgramContext): void
       'for a claim with separate files on each node, the node whose backup is restored; for other claims, the same as --to',
     )
     .option('--replace', "move the claim's existing files to the trash")
+    .option('--drop-attributes', "go on even if the node can't store the files' extended attributes or ACLs")
     .action(async (name: string, flags: VolumeRestoreFlags) =>
       (await loadRepository()).restoreVolume(name, flags, context),
     );

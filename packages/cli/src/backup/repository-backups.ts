@@ -71,6 +71,7 @@ export interface VolumeRestoreFlags extends StateFlags {
   readonly as?: string;
   readonly to?: string;
   readonly replace?: boolean;
+  readonly dropAttributes?: boolean;
 }
 
 /**
@@ -257,9 +258,9 @@ export function describeOutcome({ outcome }: maintenance.RepositoryRestoreResult
 }
 
 export function restoreVolume(name: string, flags: VolumeRestoreFlags, program: ProgramContext): Promise<void> {
-  const { namespace, backup, node, to, as: newName, replace = false } = flags;
+  const { namespace, backup, node, to, as: newName, replace = false, dropAttributes } = flags;
   return maintenance.restoreClaim(
-    { namespace, name, backup, node, to, newName, replace },
+    { namespace, name, backup, node, to, newName, replace, dropAttributes },
     machineContext(flags, program),
   );
 }

@@ -42,7 +42,8 @@ export function defineVolume(group: Command, context: ProgramContext): void {
     )
     .option('--replace', "move the claim's existing files to the trash")
     .option('--node <name>', targetNodeHelp)
-    .action(async (name: string, archive: string, flags: NodeFlags & { replace?: boolean }) =>
+    .option('--drop-attributes', "go on even if the node can't store the files' extended attributes or ACLs")
+    .action(async (name: string, archive: string, flags: NodeFlags & { replace?: boolean; dropAttributes?: boolean }) =>
       (await load()).runImport({ ...flags, name, archive, env, signal, waits }),
     );
   withKube(group.command('move <claim>'))

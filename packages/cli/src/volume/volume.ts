@@ -170,12 +170,14 @@ export async function runExport(options: ArchiveOptions): Promise<void> {
   if (archive !== '-') writeReport(`exported claim ${name} to ${archive}`);
 }
 
-export async function runImport(options: ArchiveOptions & { readonly replace?: boolean }): Promise<void> {
-  const { name, archive, node, replace = false } = options;
+export async function runImport(
+  options: ArchiveOptions & { readonly replace?: boolean; readonly dropAttributes?: boolean },
+): Promise<void> {
+  const { name, archive, node, replace = false, dropAttributes } = options;
   if (archive === '-' && process.stdin.isTTY)
     throw new OperatingError('INVALID_OPTIONS', 'pipe an archive into this command');
   const result = await withVolumes(options, (context) =>
-    importClaim(context, claimOf(options), { archive, node, replace }),
+    importClaim(context, claimOf(options), { archive, node, replace, dropAttributes }),
   );
   writeReport(`imported the archive into claim ${name}${onNode(result.node)}`);
 }

@@ -109,7 +109,7 @@ async function writeOrSetAside(
 export function importClaim(
   context: VolumeContext,
   claim: ClaimName,
-  { archive, node, replace }: ArchiveFile & Pick<Replacement, 'replace'>,
+  { archive, node, replace, dropAttributes }: ArchiveFile & Pick<Replacement, 'replace' | 'dropAttributes'>,
 ): Promise<Replaced> {
   if (archive !== '-' && !existsSync(archive))
     throw new OperatingError('ARCHIVE_FAILED', `there is no file ${resolve(archive)}`);
@@ -117,7 +117,7 @@ export function importClaim(
     decompressed(addAbortSignal(signal, archive === '-' ? process.stdin : createReadStream(archive)));
   // A compressed archive needs more than its own size. The kubelet then ends the upload at the eviction threshold.
   const sizeBytes = archive === '-' ? undefined : statSync(archive).size;
-  return replaceClaim(context, claim, { archive: read, node, replace, sizeBytes });
+  return replaceClaim(context, claim, { archive: read, node, replace, dropAttributes, sizeBytes });
 }
 
 async function* decompressed(input: AsyncIterable<Buffer>): AsyncGenerator<Uint8Array, void> {

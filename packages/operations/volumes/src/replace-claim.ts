@@ -54,6 +54,8 @@ export interface Replacement {
   readonly node?: string | undefined;
   /** Whether the claim's existing files may go to the trash. */
   readonly replace: boolean;
+  /** If true, extended attributes and ACLs that the node can't store cause a warning instead of a failure. */
+  readonly dropAttributes?: boolean | undefined;
   /** If true, a claim that awaits its data goes on waiting afterwards. */
   readonly awaitsMore?: boolean;
   /** The disk space that the files need, if it is known. The node must have it, and `inodes`, before any pod is stopped. */
@@ -102,7 +104,7 @@ export async function replaceClaim(
     // Plan again, because the pods may have written files since the first check.
     plan = await planReplacement(hold.context, { claim, volume, replacement });
     const source = 'archive' in replacement ? { archive: replacement.archive(hold.context.signal) } : replacement;
-    await switchCopy(hold, { ...plan, claim, source });
+    await switchCopy(hold, { ...plan, claim, source, dropAttributes: replacement.dropAttributes });
   } finally {
     await hold.release();
   }

@@ -56,6 +56,8 @@ export interface Switch {
   readonly replaced: Copy | undefined;
   /** If true, an archive that contains no files is rejected. */
   readonly needsFiles: boolean;
+  /** If true, the volume is switched even if some extended attributes or ACLs could not be set. */
+  readonly dropAttributes?: boolean | undefined;
 }
 
 /** Returns the PersistentVolume updated to point to `copy`. */
@@ -80,12 +82,24 @@ function switchedTo(volume: PersistentVolume, copy: Copy, replaced: Copy | undef
   return withAnnotations(moved, { ...note, ...record([]), ...(home !== copy.node && { [movedFromAnnotation]: home }) });
 }
 
+function lostAttributesError(claim: ClaimName, node: string, messages: string): OperatingError {
+  return unusableClaimError(
+    claim,
+    `is unchanged, because node ${node} can't store some extended attributes or ACLs of the files. ` +
+      'Choose another node, or do without them: add --drop-attributes to ' +
+      `\`flotilla volume restore\` or \`flotilla volume import\`.\n${messages}`,
+  );
+}
+
 /**
  * Uploads the archive to a new directory and switches the volume to it. Errors from `uploadVolume` and `Hold.commit`
  * are rethrown, and mean that the volume is unchanged.
  * @throws OperatingError `VOLUME_UNCERTAIN` if it is unknown whether the switch took effect
  */
-export async function switchCopy(hold: Hold, { claim, node, source, replaced, needsFiles }: Switch): Promise<void> {
+export async function switchCopy(
+  hold: Hold,
+  { claim, node, source, replaced, needsFiles, dropAttributes = false }: Switch,
+): Promise<void> {
   const { context, volume } = hold;
   // Truncate the directory name, because a file name can have at most 255 bytes.
   const directory = `${volume.metadata.name}_${randomBytes(6).toString('hex')}_${claim.namespace}_${claim.name}`.slice(
@@ -109,6 +123,7 @@ export async function switchCopy(hold: Hold, { claim, node, source, replaced, ne
         archive: withProgress(context, source.archive),
       });
       if (needsFiles && !hasFiles) throw unusableClaimError(claim, 'has files, and the archive has none');
+      if (lostAttributes && !dropAttributes) throw lostAttributesError(claim, node, lostAttributes);
       if (lostAttributes)
         context.report(`Warning: some extended attributes or ACLs could not be set:\n${lostAttributes}`);
     }

@@ -451,7 +451,7 @@ void t.test(
       }
     }
     c.kubelets.before = { discard: failing('busy'), finish: () => ({ lostAttributes: 'user.x' }) };
-    await replace(c, { archive });
+    await replace(c, { archive, dropAttributes: true });
     t.ok([...c.kubelets.disk.values()][1] === ['x', 'y', 'z'].map((letter) => letter.repeat(1_500_000)).join(''));
     t.equal(c.kubelets.calls.filter((call) => call === 'write on a').length, 3);
     t.strictSame(c.reports, [
@@ -461,6 +461,13 @@ void t.test(
     ]);
   },
 );
+
+void t.test('replaceClaim keeps the old files if the node cannot store the attributes of the new ones', async (t) => {
+  const c = await createVolumeCluster('a');
+  c.kubelets.before['finish'] = () => ({ lostAttributes: 'user.x' });
+  await t.rejects(replace(c), { code: 'VOLUME_UNUSABLE', message: /--drop-attributes.*\nuser\.x$/ });
+  t.strictSame(c.files(), ['a/pv-data_1: old']);
+});
 
 void t.test('replaceClaim succeeds if the PersistentVolume update was applied but its response was lost', async (t) => {
   for (const error of [apiError(503, 'ServiceUnavailable'), new Error('lost')]) {

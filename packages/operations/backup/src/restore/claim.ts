@@ -30,7 +30,7 @@ export interface RestoreContext extends VolumeContext {
   readonly restic: Restic;
 }
 
-export interface ClaimRestore extends ClaimName {
+export interface ClaimRestore extends ClaimName, Pick<Replacement, 'dropAttributes'> {
   /** The name of a new claim in the same namespace, which receives the files instead of the original. */
   readonly newName?: string | undefined;
   /** A prefix of the ID of the backup to restore. Default: the newest consistent or accepted backup of a claim with this name. */
@@ -55,7 +55,7 @@ export interface ClaimRestore extends ClaimName {
  *   unchanged.
  */
 export function restoreClaimFiles(session: BackupSession, request: ClaimRestore): Promise<void> {
-  const { namespace, name, node, to, replace, newName } = request;
+  const { namespace, name, node, to, replace, dropAttributes, newName } = request;
   return withOwnBackups(session, async (context, backups) => {
     const claims = await listClaims(context, { namespace });
     const backup = chooseClaimBackup(backups, { namespace, name, node }, request.backup, claims);
@@ -75,7 +75,7 @@ export function restoreClaimFiles(session: BackupSession, request: ClaimRestore)
     const target = { namespace, name: newName ?? name };
     if (newName !== undefined) await createTarget(context, target, { backup, replace });
     const ownNode = backup.subject.kind === 'claim' && newName === undefined ? backup.subject.node : undefined;
-    await fillClaim(context, target, { backup, node: to ?? node ?? ownNode, replace });
+    await fillClaim(context, target, { backup, node: to ?? node ?? ownNode, replace, dropAttributes });
   });
 }
 
