@@ -57,6 +57,7 @@ export function defineBackup(backup: Command, context: ProgramContext): void {
         "stop taking backups, and remove the repository's location and password from the cluster",
       ).conflicts([...repositoryFlags, 'interval', 'at', 'keep', 'keepWeekly', 'keepMonthly', 'maxWait']),
     )
+    .option('-y, --yes', 'do not ask for confirmation of --off')
     .action(async (flags: BackupScheduleFlags) => (await loadRepository()).schedule(flags, context));
   withMachineState(backup.command('now'))
     .description('back up to the configured repository now; exits with 1 if the backup is incomplete or inconsistent')

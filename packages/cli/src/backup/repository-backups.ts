@@ -19,7 +19,7 @@ import { OperatingError, shellWord, sizeText, textTable } from '@flotilla/base';
 import { tuneForBackup } from '@flotilla/base/daemon';
 import * as maintenance from '@flotilla/machines/maintenance';
 import { type BackupPolicy, changeBackupPolicy } from '@flotilla/volumes';
-import { askYesOrNo } from '../terminal/ask.ts';
+import { askYesOrNo, confirmLoss } from '../terminal/ask.ts';
 import { timeText } from '../terminal/units.ts';
 import { describeLostChanges } from './backup.ts';
 import type { ProgramContext } from '../terminal/context.ts';
@@ -43,6 +43,7 @@ export interface BackupScheduleFlags extends StateFlags, RepositoryFlags {
   readonly keepWeekly?: string;
   readonly keepMonthly?: string;
   readonly off?: boolean;
+  readonly yes?: boolean;
 }
 
 export interface BackupPolicyFlags extends StateFlags {
@@ -88,7 +89,11 @@ function readAccess(flags: RepositoryFlags): RepositoryAccess | undefined {
 export async function schedule(flags: BackupScheduleFlags, program: ProgramContext): Promise<void> {
   const context = machineContext(flags, program);
   if (flags.off === true) {
-    await maintenance.removeBackupSchedule(context);
+    await maintenance.removeBackupSchedule(context, (server) => {
+      writeReport('No backup can be restored without the password. `--interval 0` stops the backups and keeps it.');
+      const action = `delete the backup repository's location and password from the cluster of server ${server}`;
+      return confirmLoss({ action, yes: flags.yes });
+    });
     return program.screen.write(
       'Backups are off, and the repository settings are removed from the cluster. Existing backups stay in the repository.\n',
     );

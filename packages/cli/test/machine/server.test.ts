@@ -99,7 +99,9 @@ void t.test(
     t.match(await flotilla(onServer(`backup delete ${id}`), { env }), { code: 1, stderr: 'nothing was deleted' });
     t.match(await backup(`delete ${id} --yes`), /: the store and the keys\nThe backups are deleted/);
 
-    t.match(await backup('schedule --off'), /^Backups are off/);
+    t.match(await failure(onServer('backup schedule --off'), { env }), /--interval 0[^]*password.*confirm with --yes/);
+    t.match(await backup('schedule'), /^The cluster is backed up to/);
+    t.match(await backup('schedule --off --yes'), /^Backups are off/);
     t.match(await failure(onServer('backup restore-namespace shop')), 'has no backup repository');
   },
 );

@@ -103,9 +103,14 @@ export function changeBackupSchedule(change: ScheduleChange, context: MachineCon
 /**
  * Removes the backup schedule, the repository's location and its password from the cluster. Existing backups stay in
  * the repository, and a running one is cancelled.
+ * @param confirm is called with this server's name before anything changes, and rejects to prevent the removal
  */
-export function removeBackupSchedule(context: MachineContext): Promise<void> {
+export function removeBackupSchedule(
+  context: MachineContext,
+  confirm: (server: string) => Promise<void>,
+): Promise<void> {
   return withSession(context, async (session) => {
+    await confirm(requireRecord(context.state).nodeName);
     await writeSettings(session, undefined, { clearsHistory: true });
     await cancelRun(session);
   });

@@ -114,7 +114,7 @@ await t.test(
         );
         await schedule({ access: elsewhere });
         t.strictSame(one.said(), ['created a new repository']);
-        await removeBackupSchedule(one);
+        await removeBackupSchedule(one, () => Promise.resolve());
         t.equal(await describeFailure(schedule({})), none);
         t.strictSame([(await checkBackupRepository(one, 600_000)).findings, await cancelBackup(one)], [[], false]);
         t.hasStrict(await schedule({ access }), { access, interval: '24h', keep: 7, isPaused: false });
