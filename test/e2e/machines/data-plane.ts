@@ -314,7 +314,7 @@ async function testVolumes(t: Test, { api, servers: [a], worker, x, kubectl, inP
       );
       const ids = (await a.host.sh('flotilla volume list -A')).match(/^\w+(?= +\S+ +data-db-\d )/gm) ?? [];
       t.equal(ids.length, 2, 'both directories are in the trash');
-      t.match(await a.host.flotilla('volume', 'purge', ...ids), { code: 0 });
+      t.match(await a.host.flotilla('volume', 'purge', '--yes', ...ids), { code: 0 });
       for (const { host } of [worker, x]) t.equal(await host.sh(`ls -A ${stateDirectory}/volumes`), '');
     },
   );

@@ -76,7 +76,10 @@ function addDiskCommands(group: Command, { screen, env, signal, waits }: Program
     );
   withKube(group.command('purge <id...>'))
     .description('delete entries of the trash or unreferenced directories for good, by their IDs from `volume list`')
-    .action(async (ids: string[], flags: KubeFlags) => (await load()).runPurge({ ...flags, env, signal, waits }, ids));
+    .option('-y, --yes', 'do not ask for confirmation')
+    .action(async (ids: string[], flags: KubeFlags & { yes?: boolean }) =>
+      (await load()).runPurge({ ...flags, env, signal, waits }, ids),
+    );
   withKube(group.command('clean <claim> <command...>'))
     .description("run a command, given after --, in a claim's directory, even if the claim has filled its disk")
     .option('--image <name>', "image that has the command (default: the image of the claim's pods)")

@@ -21,9 +21,10 @@ import {
   undeleteClaim,
 } from '@flotilla/volumes';
 import { connectionTo } from '@flotilla/api-client/raw-connection';
-import type { KubeconfigOptions } from '@flotilla/api-client';
+import { type KubeconfigOptions, nameKey } from '@flotilla/api-client';
+import { confirmLoss } from '../terminal/ask.ts';
 import { timeText } from '../terminal/units.ts';
-import { type KubeconfigChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
+import { type KubeconfigChoice, chooseKubeconfig, publishedKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import { withClient } from '../cluster-choice/with-client.ts';
 import { type ClusterRequest, withProjectCluster } from '../compose/session/project-cluster.ts';
 import { writeReport } from '../terminal/screen.ts';
@@ -203,8 +204,15 @@ export async function runUndelete(
   writeReport(`the files are back in claim ${namespace}/${name}`);
 }
 
-export function runPurge(options: ClusterOptions, ids: readonly string[]): Promise<void> {
-  return withVolumes(options, (context) => purgeDetached(context, ids));
+export function runPurge(options: ClusterOptions & { readonly yes?: boolean }, ids: readonly string[]): Promise<void> {
+  return withVolumes(options, (context, { server }) =>
+    purgeDetached(context, ids, (chosen) => {
+      const owners = chosen.map(({ id, claim, path }) => `${claim ? `claim ${nameKey(claim)}` : path} (${id})`);
+      const cluster = `the cluster at ${server} (${publishedKubeconfig(chooseKubeconfig(options)).file})`;
+      const action = `permanently delete the former files of ${owners.join(', ')} in ${cluster}`;
+      return confirmLoss({ action, yes: options.yes });
+    }),
+  );
 }
 
 export function runClean(

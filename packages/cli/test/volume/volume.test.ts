@@ -41,7 +41,8 @@ void t.test(
       'Trashed or unreferenced directories outside this namespace: 2; -A lists them.',
     ]);
     t.match(rows(await output('volume list -A')).slice(6), { length: 2, 0: 'shop | db', 1: '/disk/backups' });
-    t.strictSame(await flotilla(`volume purge ${id}`), { code: 0, stdout: '', stderr: `purged ${id}\n` });
+    t.match(await failure(`volume purge ${id}`), /claim default\/db .* the cluster at http:.*confirm with --yes$/);
+    t.strictSame(await flotilla(`volume purge ${id} --yes`), { code: 0, stdout: '', stderr: `purged ${id}\n` });
     t.strictSame(files(), ['a/backups: lost', 'a/pv-2_shop_db: lost', 'a/pv-data_1: old']);
   },
 );

@@ -138,7 +138,11 @@ async function measure(
  * Deletes detached directories for good.
  * @throws OperatingError `VOLUME_UNUSABLE`, before anything is deleted, if an ID belongs to no former volume
  */
-export async function purgeDetached(context: VolumeContext, ids: readonly string[]): Promise<void> {
+export async function purgeDetached(
+  context: VolumeContext,
+  ids: readonly string[],
+  confirm: (chosen: readonly DetachedDirectory[]) => Promise<void>,
+): Promise<void> {
   const all = await listDetached(context);
   const chosen = ids.map((id) => {
     const found = all.find((one) => one.id === id);
@@ -148,6 +152,7 @@ export async function purgeDetached(context: VolumeContext, ids: readonly string
       : `no directory has the ID ${id}: see \`flotilla volume list -A\``;
     throw new OperatingError('VOLUME_UNUSABLE', text);
   });
+  await confirm(chosen);
   for (const { node, directory, id } of chosen) {
     await askKubelet(context, { node, operation: 'remove', query: { directory } });
     context.report(`purged ${id}`);

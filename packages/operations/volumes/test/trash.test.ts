@@ -79,8 +79,9 @@ void t.test('every directory that no volume refers to is listed, and only a form
   );
   const [lost = '', foreign = ''] = listed.map(({ id }) => id);
   t.match(await volumeFindings(c.context), [{ code: 'volume-unreferenced', cause: 'claim shop/db', remedy: lost }]);
-  await t.rejects(purgeDetached(c.context, [lost, foreign]), /was never a volume/);
-  await purgeDetached(c.context, [lost]);
+  const confirm = () => Promise.resolve();
+  await t.rejects(purgeDetached(c.context, [lost, foreign], confirm), /was never a volume/);
+  await purgeDetached(c.context, [lost], confirm);
   t.equal(c.kubelets.disk.size, 3);
 });
 
