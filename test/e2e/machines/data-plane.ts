@@ -61,7 +61,7 @@ export async function testDataPlane(t: Test, cluster: MachineCluster): Promise<v
   await t.test(
     'flotilla leave removes all firewall rules, routes, interfaces and CNI files of the pod network from the machine',
     async (t) => {
-      t.match(await bench.x.host.flotilla('leave'), { code: 0 });
+      t.match(await bench.x.host.flotilla('leave', '--yes'), { code: 0 });
       const traces =
         'set +e; nft list ruleset | grep flotilla; iptables -S | grep flotilla; ip netns; ls /etc/cni/net.d; ip route | grep 10.244; ip -brief link | grep -vE "^(lo|eth0)"; true';
       t.equal(await bench.x.host.sh(traces), '');

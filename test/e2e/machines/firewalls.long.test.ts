@@ -190,7 +190,7 @@ async function describeMachine(host: BootedHost): Promise<readonly string[]> {
 }
 
 async function leave({ machines: [a, b] }: Bench): Promise<void> {
-  await b.sh('flotilla leave');
+  await b.sh('flotilla leave --yes');
   await a.sh('flotilla leave --force --yes; rm -r /var/lib/flotilla/last-snapshots; rmdir /var/lib/flotilla || true');
 }
 

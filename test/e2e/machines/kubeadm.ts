@@ -69,7 +69,7 @@ export async function testKubeadmJoin(t: Test, cluster: KubeadmCluster): Promise
   t.equal(await getNode(), `node/${name}`, 'the new key is accepted');
   await until('logs can be read again', hasLogs, { pauseMs: 500 });
 
-  await server.sh('flotilla node remove --force "$1"', name);
+  await server.sh('flotilla node remove --force --yes "$1"', name);
   t.match(await getNode(), /logged in|Unauthorized/, "the removed node's key is refused");
   await worker.powerOff();
 }

@@ -44,7 +44,9 @@ export async function testOperations(t: Test, { servers, worker, api }: MachineC
     'flotilla leave on a worker evicts its pods and removes every trace of Flotilla from the machine',
     async (t) => {
       await eventually('w is Ready', async () => isReady(await api.resource(nodes).get({ name: 'w' })));
-      t.match(await worker.host.flotilla('leave'), { code: 0, stdout: /draining node w[^]*has left its cluster/ });
+      t.match(await worker.host.flotilla('leave'), { code: 1, stderr: /default\/sleeper-w[^]*confirm with --yes/ });
+      const left = await worker.host.flotilla('leave', '--yes');
+      t.match(left, { code: 0, stdout: /draining node w[^]*has left its cluster/ });
       t.equal(await worker.daemon.exited, 0);
       t.equal(await tracesOn(worker.host), '');
       t.notOk((await nodeNames(api)).includes('w'));
@@ -60,7 +62,8 @@ export async function testOperations(t: Test, { servers, worker, api }: MachineC
       t.match(await b.host.flotilla('leave'), { code: 1, stderr: /would depend on c, which does not answer/ });
       t.match(await a.host.flotilla('node', 'remove', 'a'), { code: 1, stderr: /a is this machine/ });
       t.match(await a.host.flotilla('node', 'remove', 'x'), { code: 1, stderr: /there is no node x/ });
-      t.match(await a.host.flotilla('node', 'remove', 'c'), { code: 0, stdout: /2 voters, and tolerates no failure/ });
+      const removed = await a.host.flotilla('node', 'remove', 'c', '--yes');
+      t.match(removed, { code: 0, stdout: /2 voters, and tolerates no failure/ });
       t.same(await describeMembers(a), ['a voter', 'b voter']);
       t.notMatch(await a.host.sh('flotilla get pods'), 'sleeper-c');
     },
@@ -70,7 +73,7 @@ export async function testOperations(t: Test, { servers, worker, api }: MachineC
     'flotilla leave removes a server from the store, and requires --force on the last server',
     fullSizeOnly,
     async (t) => {
-      t.match(await b.host.flotilla('leave'), { code: 0 });
+      t.match(await b.host.flotilla('leave', '--yes'), { code: 0 });
       t.equal(await tracesOn(b.host), '');
       t.same(await describeMembers(a), ['a voter']);
       t.match(await a.host.flotilla('leave'), { code: 1, stderr: /a is the last server/ });

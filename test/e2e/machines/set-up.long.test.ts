@@ -126,7 +126,7 @@ scenario(
     t.match(b.daemon.output(), /1 voter and 1 learner, and tolerates no failure/);
     t.same(await describeMembers(a), ['a voter', 'b learner']);
 
-    t.match(await first.flotilla('leave'), { code: 0 }, 'the only voter hands over to the learner');
+    t.match(await first.flotilla('leave', '--yes'), { code: 0 }, 'the only voter hands over to the learner');
     t.same(await describeMembers(b), ['b voter']);
   },
 );
@@ -183,7 +183,7 @@ scenario(
 
     await Promise.all([a.host.powerOff(), b.host.powerOff()]);
     await eventually('the other three take a write', async () => (await createToken(e, 'server')) !== '');
-    for (const name of ['a', 'b']) await e.host.sh('flotilla node remove --force "$1"', name);
+    for (const name of ['a', 'b']) await e.host.sh('flotilla node remove --force --yes "$1"', name);
     t.same(await describeMembers(e), ['c voter', 'd voter', 'e voter']);
   },
 );
@@ -281,7 +281,7 @@ scenario('a cluster runs on an existing etcd, over TLS', { skip: missingTools('e
       t.notOk(existsSync(second.path(`${stateDirectory}/store`)));
       await startSleeper(await adminClient(hosts, b), b, busyboxImage);
       t.match(await second.sh('flotilla get nodes -o wide'), /\nb .*containerd:/);
-      t.match(await second.flotilla('leave', '--force'), { code: 0 });
+      t.match(await second.flotilla('leave', '--force', '--yes'), { code: 0 });
       t.equal(await second.sh('ctr --namespace k8s.io containers list --quiet'), '');
       t.match(await second.flotilla('init', '--foreground', ...datastore), { stderr: /holds a cluster already/ });
 

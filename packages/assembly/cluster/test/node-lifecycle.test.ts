@@ -87,6 +87,19 @@ void t.test(
   },
 );
 
+void t.test('removeNode first asks about pods without a controller and about emptyDir volumes', async (t) => {
+  const { api, context } = await createVolumeCluster();
+  const withEmptyDir = (emptyDir: { medium?: 'Memory' }) => ({ nodeName: 'a', volumes: [{ name: 'v', emptyDir }] });
+  await createPod(api, 'bare', { nodeName: 'a' });
+  await createPod(api, 'cache', withEmptyDir({}), ownedBy('ReplicaSet'));
+  await createPod(api, 'web', withEmptyDir({ medium: 'Memory' }), ownedBy('ReplicaSet'));
+  const confirm = (warning: string) => Promise.reject(new Error(warning));
+  await t.rejects(removeNode(api, { name: 'a', force: false, confirm }, context), {
+    message: /^.*no controller.*\n {2}default\/bare\n.*emptyDir.*\n {2}default\/cache$/,
+  });
+  t.strictSame(await listPodNames(api), ['bare', 'cache', 'web']);
+});
+
 void t.test('drainNode keeps waiting for a terminating pod until its grace period is over', async (t) => {
   const { api, context } = await createVolumeCluster();
   await createPod(api, 'database', { nodeName: 'a', terminationGracePeriodSeconds: 600 });

@@ -58,7 +58,7 @@ export function defineLeave(command: Command, context: ProgramContext): void {
     )
     .option(
       '-y, --yes',
-      'do not ask for confirmation if this machine has the data of PersistentVolumeClaims, saved snapshots, or possibly the only copy of the store',
+      'do not ask for confirmation if this machine has the data of PersistentVolumeClaims, emptyDir volumes, pods without a controller, saved snapshots, or possibly the only copy of the store',
     )
     .option(
       '--timeout <duration>',

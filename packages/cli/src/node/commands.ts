@@ -34,7 +34,7 @@ export function defineNode(node: Command, context: ProgramContext): void {
     .option('--force', 'do not drain the node, even if it is still Ready')
     .option(
       '-y, --yes',
-      'do not ask for confirmation if PersistentVolumeClaims would lose access to their data on the node',
+      'do not ask for confirmation if the node has the data of PersistentVolumeClaims, emptyDir volumes, or pods without a controller',
     )
     .action(async (name: string, flags: RemoveFlags) =>
       (await import('../machine/machine.ts')).removeNode(name, flags, context),

@@ -123,8 +123,17 @@ void t.test('the node subcommands add, stop, start and remove a node of a local 
   t.match(await output('get node node-1 -o yaml'), /key: own\b/);
   t.equal(await output('node stop node-1'), 'node node-1 is stopped; it becomes NotReady when its lease expires\n');
   t.equal(await output('node start node-1', { env: { KUBECONFIG: `${root}/kubeconfig` } }), 'node node-1 is Ready\n');
+  const spec = {
+    nodeName: 'node-1',
+    terminationGracePeriodSeconds: 0,
+    containers: [{ name: 'app', image: 'none', command: ['true'], envFrom: [{ configMapRef: { name: 'absent' } }] }],
+  };
+  await output(['apply', '-f', write('bare.json', { ...map('bare'), kind: 'Pod', spec })]);
+  const refused = await flotilla('node remove node-1');
+  t.match(refused, { code: 1, stderr: /^ {2}default\/bare$[^]*confirm with --yes/m });
+  t.notMatch(refused.stdout, /draining|stopped/, 'the question comes before any change');
   t.match(
-    await output('node remove node-1'),
+    await output('node remove node-1 --yes'),
     /s {2}stopped node-1; `node add node-1` brings it back\nnode node-1 is removed\n$/,
   );
 });

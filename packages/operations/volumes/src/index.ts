@@ -22,7 +22,7 @@ export { moveClaim } from './move-claim.ts';
 export { readClaim, readFingerprint } from './read-claim.ts';
 export { type Replacement, replaceClaim, resetClaim } from './replace-claim.ts';
 export { findStopObstacle } from './stop-obstacles.ts';
-export { type Confirm, claimsOnNode, confirmStranding } from './stranded-claims.ts';
+export { type Confirm, claimsOnNode, describeStranding } from './stranded-claims.ts';
 export { volumeFindings } from './volume-findings.ts';
 export { type DetachedDirectory, listDetached, purgeDetached } from './detached-directories.ts';
 export { cleanClaim, resumeClaim } from './suspended-claim.ts';

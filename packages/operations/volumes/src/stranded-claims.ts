@@ -1,4 +1,4 @@
-/** Asks the user for confirmation before removing a node that stores the data of PersistentVolumeClaims. */
+/** Finds and describes the PersistentVolumeClaims whose data is on a node that is about to be removed. */
 import { type PersistentVolume, directoryOnNode, everyNode, nodeOfVolume, persistentVolumes } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
 import type { QuietContext } from './context.ts';
@@ -28,18 +28,13 @@ export async function claimsOnNode(
     .sort();
 }
 
-/**
- * Warns that these claims would lose access to their data on the node, and asks for confirmation. Does nothing if
- * `claims` is empty.
- */
-export async function confirmStranding(confirm: Confirm, node: string, claims: readonly string[]): Promise<void> {
-  if (claims.length === 0) return;
-  await confirm(
-    [
-      `These claims have their data on node ${node}, and their pods can't run without it:`,
-      ...claims.map((claim) => `  ${claim}`),
-      'The files stay on its disk. While the node is Ready, `flotilla volume move CLAIM --to NODE` moves a claim.',
-      'After its removal, `flotilla volume restore CLAIM` restores one from a backup.',
-    ].join('\n'),
-  );
+/** Returns the lines of a warning that these claims would lose access to their data, or none if there are no claims. */
+export function describeStranding(node: string, claims: readonly string[]): readonly string[] {
+  if (claims.length === 0) return [];
+  return [
+    `These claims have their data on node ${node}, and their pods can't run without it:`,
+    ...claims.map((claim) => `  ${claim}`),
+    'The files stay on its disk. While the node is Ready, `flotilla volume move CLAIM --to NODE` moves a claim.',
+    'After its removal, `flotilla volume restore CLAIM` restores one from a backup.',
+  ];
 }

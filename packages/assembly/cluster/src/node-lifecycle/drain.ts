@@ -1,5 +1,5 @@
 /** Drains a node in the same way as `kubectl drain --ignore-daemonsets --delete-emptydir-data --force`. */
-import { type Node, type Pod, findCondition, isReady, nodes, pods } from '@flotilla/api';
+import { type Node, type Pod, controllerOf, findCondition, isReady, isTerminating, nodes, pods } from '@flotilla/api';
 import { type ApiClient, evictPod, isTooManyRequests, keyOf, unlessNotFound } from '@flotilla/api-client';
 import { type Check, type CommandContext, endAfter, waitUntil } from '@flotilla/base';
 
@@ -19,6 +19,26 @@ export function whyNotReady(node: Node | undefined): string | undefined {
 
 async function podsOn(api: ApiClient, nodeName: string, signal: AbortSignal): Promise<readonly Pod[]> {
   return (await api.resource(pods).list({ fieldSelector: `spec.nodeName=${nodeName}`, signal })).items;
+}
+
+/**
+ * Returns the lines of a warning about the pods for which `kubectl drain` needs `--force` or `--delete-emptydir-data`,
+ * or none if there are no such pods. The `emptyDir` volumes of system pods and those in memory don't count.
+ */
+export async function describePodLosses(api: ApiClient, name: string, signal: AbortSignal): Promise<readonly string[]> {
+  const live = (await podsOn(api, name, signal)).filter(
+    (pod) => isDrained(pod) && !isTerminating(pod) && !['Succeeded', 'Failed'].includes(pod.status?.phase ?? ''),
+  );
+  const hasLocalData = ({ metadata, spec }: Pod): boolean =>
+    metadata.namespace !== 'kube-system' &&
+    (spec.volumes ?? []).some(({ emptyDir }) => emptyDir !== undefined && emptyDir.medium !== 'Memory');
+  const list = (heading: string, listed: readonly Pod[]): readonly string[] =>
+    listed.length === 0 ? [] : [heading, ...listed.map((pod) => `  ${keyOf(pod)}`)];
+  const bare = live.filter((pod) => controllerOf(pod) === undefined);
+  return [
+    ...list(`These pods on node ${name} have no controller, so nothing recreates them:`, bare),
+    ...list(`These pods on node ${name} lose the files in their emptyDir volumes:`, live.filter(hasLocalData)),
+  ];
 }
 
 /**

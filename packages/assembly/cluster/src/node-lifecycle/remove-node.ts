@@ -5,16 +5,14 @@
 import { configMaps, nodeIdentityPlace, nodes, pods } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { type CommandContext, OperatingError } from '@flotilla/base';
-import { type Confirm, claimsOnNode, confirmStranding } from '@flotilla/volumes';
-import { drainNode, findNode } from './drain.ts';
+import { type Confirm, claimsOnNode, describeStranding } from '@flotilla/volumes';
+import { describePodLosses, drainNode, findNode } from './drain.ts';
 
 export interface NodeRemoval {
   readonly name: string;
   /** Skips the drain of a node that is still Ready. */
   readonly force: boolean;
-  /**
-   * Asks the user for confirmation before anything is changed, if the node stores the data of PersistentVolumeClaims.
-   */
+  /** Asks the user for confirmation before anything is changed, if `describeNodeLosses` finds something. */
   readonly confirm: Confirm;
 }
 
@@ -48,11 +46,31 @@ export async function removeNode(
     throw new OperatingError('NODE_NOT_FOUND', `there is no node ${name}: see \`flotilla get nodes\``);
   }
   await member?.checkRemoval();
-  await confirmStranding(confirm, name, await claimsOnNode({ api, signal }, name));
+  await confirmNodeLosses(api, { name, confirm }, signal);
   if (!force) await drainNode(api, name, context);
   await member?.remove();
   await revokeNode(api, name);
   await deletePodsOn(api, name, signal);
+}
+
+/** Returns the lines of a warning about the claims, pods and `emptyDir` volumes that a node's removal would cost. */
+export async function describeNodeLosses(
+  api: ApiClient,
+  name: string,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const claims = await claimsOnNode({ api, signal }, name);
+  return [...describeStranding(name, claims), ...(await describePodLosses(api, name, signal))];
+}
+
+/** Asks one question about everything that a node's removal would cost, unless it costs nothing. */
+export async function confirmNodeLosses(
+  api: ApiClient,
+  { name, confirm }: Omit<NodeRemoval, 'force'>,
+  signal: AbortSignal,
+): Promise<void> {
+  const losses = await describeNodeLosses(api, name, signal);
+  if (losses.length > 0) await confirm(losses.join('\n'));
 }
 
 /**

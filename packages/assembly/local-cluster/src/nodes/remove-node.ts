@@ -15,7 +15,7 @@ import {
   stateDirectoryAt,
 } from '@flotilla/cluster';
 import { replaceFile } from '@flotilla/base/atomic-file';
-import { type NodeRemoval, drainNode, removeNode } from '@flotilla/cluster/node-lifecycle';
+import { type NodeRemoval, confirmNodeLosses, drainNode, removeNode } from '@flotilla/cluster/node-lifecycle';
 import { ensureObject } from '@flotilla/cluster/objects';
 import { removeTree } from '@flotilla/linux';
 import { readNodeChanges } from '../config/node-changes.ts';
@@ -32,6 +32,7 @@ export async function removeLocalNode(
   const state = stateDirectoryAt(dirname(running.kubeconfig));
   const isLocal = localNodeNames(running).includes(name);
   if (isLocal) {
+    await confirmNodeLosses(api, removal, context.signal);
     if (!force && !readNodeChanges(state).stopped.includes(name)) await drainNode(api, name, context);
     await stopLocalNode(
       name,
@@ -42,7 +43,8 @@ export async function removeLocalNode(
     context.report(`stopped ${name}; \`node add ${name}\` brings it back`);
   }
   if (readNodeChanges(state).removed.includes(name)) await revokeLocalKeys(api, state, name);
-  await removeNode(api, { ...removal, force: force || isLocal }, context);
+  // A local node has been confirmed and drained already.
+  await removeNode(api, isLocal ? { name, force: true, confirm: () => Promise.resolve() } : removal, context);
 }
 
 /**

@@ -15,9 +15,9 @@ import {
   withoutInterruption,
   waitFor,
 } from '@flotilla/cluster';
-import { drainNode, revokeNode } from '@flotilla/cluster/node-lifecycle';
+import { describeNodeLosses, drainNode, revokeNode } from '@flotilla/cluster/node-lifecycle';
 import type { Member } from '@flotilla/store-client';
-import { type Confirm, claimsOnNode, confirmStranding } from '@flotilla/volumes';
+import { type Confirm, claimsOnNode, describeStranding } from '@flotilla/volumes';
 import { type ClusterClients, hasIdentity, withClients, withNodeClient } from '../clients/clients.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { readDatastore } from '../datastore.ts';
@@ -45,8 +45,8 @@ export interface LeaveOptions {
    */
   readonly force: boolean;
   /**
-   * Asks the user for confirmation before anything changes, if this machine holds the data of any
-   * PersistentVolumeClaims or saved snapshots, or if `force` would erase what may be the only copy of the store.
+   * Asks the user for confirmation before anything changes, if this machine has saved snapshots or anything that
+   * `describeNodeLosses` finds, or if `force` would erase what may be the only copy of the store.
    */
   readonly confirm: Confirm;
   /** Creates the options for waiting on the pods that the drain did not evict. Called when that wait begins. */
@@ -80,9 +80,9 @@ export async function leaveCluster(
       report(`the remaining pods can't be stopped gracefully: ${errorMessageOf(error)}`),
     ));
   let hasAsked = false;
-  const askAbout = async (claims: readonly string[]): Promise<void> => {
+  const askAbout = async (losses: readonly string[]): Promise<void> => {
     if (hasAsked) return;
-    await confirmStranding(confirm, record.nodeName, claims);
+    if (losses.length > 0) await confirm(losses.join('\n'));
     const saved = listSnapshots(state.snapshots).flatMap(({ file, isSaved }) => (isSaved ? `  ${file}` : []));
     if (saved.length > 0) await confirm(['Leaving deletes these saved snapshots:', ...saved].join('\n'));
     hasAsked = true;
@@ -100,7 +100,7 @@ export async function leaveCluster(
     context.signal.throwIfAborted();
     if (!force || errorCodeOf(error) === 'NOT_CONFIRMED') throw withForceHint(error, record);
     if (record.role === 'server' && !isMemberRemoved(state, record)) await askAboutStore(errorMessageOf(error));
-    await askAbout(claimsOnDisk(state.volumes));
+    await askAbout(describeStranding(record.nodeName, claimsOnDisk(state.volumes)));
     report(notToldText(record, error));
   }
   await stopPods();
@@ -143,8 +143,8 @@ function notToldText({ nodeName }: MachineRecord, error: unknown): string {
 interface Leaving {
   readonly record: MachineRecord;
   readonly force: boolean;
-  /** Asks the user to confirm that the given claims will lose access to their data on this machine. */
-  askAbout(claims: readonly string[]): Promise<void>;
+  /** Asks the user to confirm the losses that these lines describe, and that of the saved snapshots. */
+  askAbout(losses: readonly string[]): Promise<void>;
   /** Asks the user to confirm erasing store data that no other server is known to have. */
   askAboutStore(why: string): Promise<void>;
   /** Stops the pods that the drain did not evict, such as DaemonSet pods. Idempotent. */
@@ -171,10 +171,10 @@ async function withdraw(
     const text = `${nodeName} is the last server, and the cluster ends with it: --force deletes the cluster`;
     if (!force) throw new OperatingError('LAST_SERVER', text);
     await askAboutStore('it is the last server');
-    return await askAbout(await claimsOnNode({ api, signal }, nodeName));
+    return await askAbout(describeStranding(nodeName, await claimsOnNode({ api, signal }, nodeName)));
   }
   if (store) await checkRemoval(store, nodeName);
-  await askAbout(await claimsOnNode({ api, signal }, nodeName));
+  await askAbout(await describeNodeLosses(api, nodeName, signal));
   if (!force && readRunning(state.running)) await drainNode(api, nodeName, context);
   await stopPods();
   // The member is removed before the machine is stopped, because its own vote may be needed to commit the removal.
