@@ -144,6 +144,8 @@ export function createComposeActions(
         idOf: async (image) => (await loadImages()).withImages(flags, async ({ find }) => find(image)?.image.id),
         build: async (request, report) =>
           (await import('../image/image-build.ts')).buildImage(flags, request, { env, signal, waits, report }),
+        locate: async (image) =>
+          (await loadImages()).locateImage(flags, image, { env, signal, waits, report: writeReport }),
         pull: async (image) =>
           (await loadImages()).pullImage(flags, image, { env, signal, waits, report: writeReport }),
         remove: async (image) =>

@@ -194,6 +194,17 @@ export async function withLogin<T>(
   }
 }
 
+/** Returns the ID and the digest that an image has in its registry. */
+export function locateImage(
+  flags: ImageFlags,
+  name: string,
+  context: ImageContext,
+): ReturnType<ImageLibrary['locate']> {
+  return withImages(withRegistries(flags, context), ({ locate }) =>
+    withLogin(name, (auth) => locate(name, { auth, signal: context.signal })),
+  );
+}
+
 export function pullImage(flags: ImageFlags, name: string, context: ImageContext): Promise<string> {
   return withImages(withRegistries(flags, context), async ({ pull }) =>
     shortId(await withLogin(name, (auth) => pull(name, { auth, signal: context.signal }))),

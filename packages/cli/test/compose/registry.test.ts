@@ -5,6 +5,8 @@ import t from 'tap';
 import type { PullFlags, PushFlags, RegistryImages } from '@flotilla/compose/commands/images/registry';
 
 const { loadInvokedProject } = await import('@flotilla/compose/commands/session/load');
+const { translate } = await import('@flotilla/compose/project');
+const { pinPushedImages, withStoredDigest } = await import('@flotilla/compose/commands/images/pushed-images');
 const { pullHere, push } = await import('@flotilla/compose/commands/images/registry');
 
 t.afterEach(emptyHome);
@@ -70,4 +72,32 @@ void t.test('compose push sends every tag of a built image, even after a failure
     'b',
     'failed to push private',
   ]);
+});
+
+void t.test('a remote cluster runs a built image by its digest, and only once it has been pushed', async (t) => {
+  const signal = new AbortController().signal;
+  const locate = async (image: string) => {
+    if (image === 'absent') throw new OperatingError('IMAGE_PULL_FAILED', 'not found');
+    return { id: image === 'stale' ? 'old' : 'built', digest: 'sha256:1' };
+  };
+  /** Returns the image of the service, and that of its hooks. */
+  async function pin(web: object, { sharesImages = false } = {}) {
+    write('compose.yaml', { services: { web: { build: '.', ...web } } });
+    const invocation = { projectFlags: {}, services: [], env: {}, report: () => undefined, signal };
+    const project = await loadInvokedProject(invocation as never);
+    const pinned = await pinPushedImages({ sharesImages, signal } as never, {
+      project,
+      translation: translate(project, { sharesFiles: false }),
+      imageIds: new Map([['web', 'built']]),
+      images: { locate } as never,
+    });
+    const object = pinned.services.get('web');
+    const hooked = withStoredDigest(project, 'web', new Map([['web', { object, pods: [] }]]) as never);
+    return [object?.spec.task.image, hooked.services['web']?.image];
+  }
+  t.strictSame(await pin({ image: 'a:1' }), ['a:1@sha256:1', 'a:1@sha256:1']);
+  t.strictSame(await pin({ image: 'stale' }, { sharesImages: true }), ['stale', 'stale']);
+  await t.rejects(pin({ image: 'stale' }), /run `compose push`, because the registry has another stale/);
+  await t.rejects(pin({ image: 'absent' }), /run `compose push`, because the lookup of absent failed: not found/);
+  await t.rejects(pin({}), /give it an `image` in a registry, and run `compose push`/);
 });

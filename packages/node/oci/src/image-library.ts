@@ -10,7 +10,7 @@ import { type ArchiveSource, loadImages } from './image-archive.ts';
 import { formatImageName, parseImageName, parseTag, pinsImage } from './format/image-name.ts';
 import { writeArchive } from './archive-writer.ts';
 import { pushImage, type PushRequest } from './registry/push.ts';
-import { type UseImage, pullImage, resolveImageId } from './registry/pull.ts';
+import { type LocatedImage, type UseImage, locateImage, pullImage } from './registry/pull.ts';
 import {
   isLocalTag,
   openImageStore,
@@ -52,6 +52,8 @@ export interface ImageLibrary {
   pull(image: string, options: PullingOptions): Promise<string>;
   /** Returns the image ID that `pull` would return, but downloads only manifests. Throws the same errors as `pull`. */
   resolve(image: string, options: Pick<PullingOptions, 'auth' | 'check' | 'signal'>): Promise<string>;
+  /** Like `resolve`, but also returns the image's digest in the registry. */
+  locate(image: string, options: Pick<PullingOptions, 'auth' | 'check' | 'signal'>): Promise<LocatedImage>;
   /**
    * Imports an image archive, and returns the names of its images.
    * @param name the name to use if the archive does not name its image
@@ -147,6 +149,8 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
     for (const { name } of records) store.forget(name);
     await store.sweep();
   };
+  const locate: ImageLibrary['locate'] = async (image, { auth, check, signal }) =>
+    locateImage({ store, registry, platform, clock }, { name: parseImageName(image), auth, check, signal });
 
   return {
     store,
@@ -169,8 +173,8 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
       const pullFrom = (from: RegistryClient) => pullImage({ store, registry: from, platform, clock }, request, use);
       return (await (shared ? fromAnyServer(shared.servers, { clock, signal }, pullFrom) : pullFrom(registry))).id;
     },
-    resolve: async (image, { auth, check, signal }) =>
-      resolveImageId({ store, registry, platform, clock }, { name: parseImageName(image), auth, check, signal }),
+    resolve: async (image, request) => (await locate(image, request)).id,
+    locate,
     async load(source, name) {
       const records = await loadImages(source, { store, platform, name, clock });
       return records.map((record) => record.name);

@@ -23,6 +23,7 @@ import { oneOffKey, toOneOff, withPreStartHook } from '../project/translation/on
 import { findProtectedClaims } from '../project/translation/keep-id.ts';
 import { translate } from '../project/translation/translate.ts';
 import { runInPod, runningPods } from './container/exec.ts';
+import { withStoredDigest } from './images/pushed-images.ts';
 import { logs } from './logs.ts';
 import { type Session, awaitServices, reportService } from './session/session.ts';
 
@@ -63,7 +64,7 @@ async function runPreStart(
   const { project: original, isLocal, node } = session;
   const warn = (message: string): void => session.report(`warning: ${message}`);
   const uid = isLocal ? process.getuid?.() : undefined;
-  const project = withPreStartHook(original, name, index);
+  const project = withPreStartHook(withStoredDigest(original, name, followed.current()), name, index);
   const protectedClaims = findProtectedClaims(project, { original, name, uid, warn });
   const translation = translate(project, { sharesFiles: isLocal, node });
   const container = `${name}-pre-start-${randomBytes(4).toString('hex')}`;

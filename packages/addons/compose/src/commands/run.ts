@@ -28,6 +28,7 @@ import { findProtectedClaims } from '../project/translation/keep-id.ts';
 import { removeServices } from '../project/cluster/lifecycle.ts';
 import { translate } from '../project/translation/translate.ts';
 import { type Images, ensureImages } from './images/build.ts';
+import { pinPushedImages } from './images/pushed-images.ts';
 import { withoutProgress } from './session/load.ts';
 import { forwardSignals } from './container/attach.ts';
 import { killedCode } from './container/runs.ts';
@@ -147,17 +148,19 @@ async function create(session: Session, flags: RunFlags, images: Images): Promis
     usesAliases: flags.useAliases === true,
     protectedClaims,
   };
-  const services = new Map(
-    [...translation.services].flatMap(([other, object]) =>
-      other === service ? [[key, toOneOff(object, options)]] : [],
-    ),
-  );
 
   const own = selectServices(project, [service], { dependencies: false });
   const builds = { when: flags.build ? 'always' : 'missing', quiet: flags.quietBuild ?? false } as const;
   // Standard output is reserved for the container's program, so the steps of builds go to standard error.
   const print = report;
-  await ensureImages(own, { ...builds, pull: flags.pull === 'always' || undefined, images, print, report });
+  const pull = flags.pull === 'always' || undefined;
+  const imageIds = await ensureImages(own, { ...builds, pull, images, print, report });
+  const pinned = await pinPushedImages(session, { project: own, translation, imageIds, images });
+  const services = new Map(
+    [...pinned.services].flatMap(([other, object]) =>
+      other === service ? [[key, toOneOff(object, options)]] : [],
+    ),
+  );
   await enableAddon(session);
   const followed = await followState(session, session.group);
   await settleOrphans(session, flags, followed);

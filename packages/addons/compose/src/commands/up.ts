@@ -1,13 +1,20 @@
 /** Implements `flotilla compose up` and `flotilla compose watch`. */
 import { OperatingError, blankControlCharacters, errorMessageOf, unlessAborted } from '@flotilla/base';
 import { type FollowedState, type ProjectState, followState, readState } from '../project/cluster/project-state.ts';
-import { type Project, selectServices, requireService, withServices } from '../project/loader/project.ts';
+import {
+  type Project,
+  selectServices,
+  requireService,
+  resolveServiceImage,
+  withServices,
+} from '../project/loader/project.ts';
 import { applyProject, planServices, previewProject, pruneFiles } from '../project/cluster/apply.ts';
 import { assessServiceProgress, isAwaitedJob } from '../project/cluster/progress.ts';
 import { cancelBlockedStarts } from '../project/cluster/lifecycle.ts';
 import { pinImage } from '../project/cluster/pulled-images.ts';
 import { translate } from '../project/translation/translate.ts';
 import { type Images, ensureImages } from './images/build.ts';
+import { pinPushedImages } from './images/pushed-images.ts';
 import { chooseOrphansToRemove, previewRemoval, settleOrphans } from './down.ts';
 import { isDryRun } from './session/dry-run.ts';
 import { describeChanges } from './service-changes.ts';
@@ -255,7 +262,7 @@ async function previewStart(session: Session, project: Project, { flags, images 
   previewRemoval(session, chooseOrphansToRemove(session, flags, state), state);
   for (const claim of newClaims) session.report(` Volume ${claim}  Created`);
   for (const [name, service] of services) {
-    const mayGetNewImage = options.recreates && images.simulated?.has(service.spec.task.image) === true;
+    const mayGetNewImage = options.recreates && images.simulated?.has(resolveServiceImage(project, name)) === true;
     for (const text of describeChanges(service, state.get(name), { isRecreated: recreated.has(name), mayGetNewImage }))
       reportService(session, name, text);
   }
@@ -285,9 +292,7 @@ async function translateAndBuild(
     print: session.print,
     report,
   });
-  if (imageIds.size > 0 && !session.sharesImages)
-    report("warning: the cluster's nodes don't have the images built here: `flotilla image push` them to a registry");
-  return { translation, imageIds };
+  return { translation: await pinPushedImages(session, { project, translation, imageIds, images }), imageIds };
 }
 
 /** Pulls the images that the new replicas need, and returns the options for `applyProject`. */

@@ -94,9 +94,17 @@ export async function pullImage(options: PullOptions, request: PullRequest, use?
   }
 }
 
-/** Looks up an image in its registry and returns its ID, which is the digest of its config. */
-export async function resolveImageId(options: PullOptions, request: PullRequest): Promise<string> {
-  return (await findManifest(options, request)).manifest.config.digest;
+export interface LocatedImage {
+  /** The image's ID, which is the digest of its config. */
+  readonly id: string;
+  /** The digest by which the registry serves the image. */
+  readonly digest: string;
+}
+
+/** Looks up an image in its registry. */
+export async function locateImage(options: PullOptions, request: PullRequest): Promise<LocatedImage> {
+  const { manifest, named } = await findManifest(options, request);
+  return { id: manifest.config.digest, digest: named };
 }
 
 interface FoundManifest {

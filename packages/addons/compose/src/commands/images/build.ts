@@ -12,6 +12,8 @@ export interface Images {
   /** Returns the ID of the named image, or undefined if the store does not have it. */
   readonly idOf: (image: string) => Promise<string | undefined>;
   readonly build: (request: BuildRequest, report: (line: string) => void) => Promise<Pick<BuiltImage, 'id'>>;
+  /** Returns the ID and the digest that an image has in its registry. A dry run, which contacts none, lacks it. */
+  readonly locate?: (image: string) => Promise<{ readonly id: string; readonly digest: string }>;
   /** Set only in a dry run: the images that would have been built or pulled so far. */
   readonly simulated?: Set<string>;
 }
