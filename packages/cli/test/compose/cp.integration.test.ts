@@ -167,7 +167,7 @@ void t.test(
     const running = (runtime: string) => container({ running: {} }, { containerID: `${runtime}://1` });
     for (const [statuses, code, stderr] of [
       [[running('sandbox')], 0, /^ Service web {2}Copied/],
-      [[running('containerd')], 0, /^warning: with containerd, a service that does not run has only/],
+      [[running('containerd')], 1, /is outside the volumes and bind mounts/],
       [[container({ terminated: { exitCode: 128, message: 'no sh' } })], 1, /needs sh in its image: no sh/],
       [[container({ waiting: { reason: 'InvalidImageName', message: 'bad name' } })], 1, /: bad name/],
       [[{ phase: 'Failed', message: 'evicted' }], 1, /: evicted/],
@@ -184,3 +184,26 @@ void t.test(
     }
   },
 );
+
+void t.test('on containerd, compose cp and export reach only the mounts of a stopped service', onLinux, async (t) => {
+  const { api, service } = await serveFiles(t, { volumes: [`${to}:${to}`] });
+  symlinkSync(home, `${to}/exit`);
+  await output('compose stop');
+  await api.setStatus('StackService', { namespace: 'shop', name: 'web' }, { currentSpec: (await service('web')).spec });
+  const refused = { code: 1, stderr: /is outside the volumes and bind mounts/ };
+  for (const [words, expected] of [
+    [`cp ${from}/file web:${to}`, { code: 0 }],
+    [`cp web:${to}/old ${from}`, { code: 0 }],
+    [`cp ${from}/file web:${from}/lost`, refused],
+    [`cp ${from}/file web:${to}/exit/from/lost`, refused],
+    [`export web -o ${home}/web.tar`, refused],
+  ] as const) {
+    const { ended } = start(`compose ${words}`);
+    const { metadata } = await until(async () =>
+      (await api.client.resource(pods).list({})).items.find((one) => !one.status?.containerStatuses),
+    );
+    const status = container({ running: {} }, { containerID: 'containerd://1' });
+    await api.setStatus('Pod', { namespace: 'shop', name: metadata.name }, status);
+    t.match(await ended, expected, words);
+  }
+});

@@ -29,6 +29,8 @@ export interface ContainerFiles {
   /** Yields the entries of a file or directory tree in the container. Throws if any part of it could not be read. */
   read(source: PathInfo, options?: { readonly skipsMounts: boolean }): AsyncIterable<Entry>;
   listMountPoints(): Promise<readonly string[]>;
+  /** @throws OperatingError `COMPOSE_COPY_FAILED` if the pod has the image's files at this path, not the replica's */
+  checkAvailable(path: string): Promise<void>;
   /** Unpacks a tar archive into an existing directory of the container. */
   write(archive: Readable, directory: string): Promise<void>;
 }
@@ -71,6 +73,13 @@ walk() {
 walk .
 eval "tar -cf - --no-recursion $parents && exec tar -cf - $trees"`;
 const mountPointsScript = String.raw`while read -r source path rest; do printf '%b\0' "$path"; done < /proc/self/mounts`;
+/** Prints each argument with the symbolic links among its directories resolved. */
+const realPathsScript = String.raw`
+for path; do
+  if [ -d "$path" ]; then directory=$path name=; else directory=$(dirname "$path") name=/$(basename "$path"); fi
+  if cd -P "$directory" 2>/dev/null; then path=$PWD$name; fi
+  printf '%s\0' "$path"
+done`;
 const mountPointsMaxBytes = 1 << 20;
 const messageMaxLength = 4096;
 
@@ -88,7 +97,8 @@ export function copiesAsRoot(pod: Pod): boolean {
   return runsInSandbox(pod) || privileged === true || !isDropped;
 }
 
-export function openContainerFiles(session: Session, pod: Pod): ContainerFiles {
+/** @param options.hasOnlyMounts true if the pod shares a replica's volumes, but not its writable layer */
+export function openContainerFiles(session: Session, pod: Pod, { hasOnlyMounts = false } = {}): ContainerFiles {
   let user = copiesAsRoot(pod) ? '0:0' : undefined;
 
   /**
@@ -122,6 +132,14 @@ export function openContainerFiles(session: Session, pod: Pod): ContainerFiles {
     if (code === 127) throw copyFailure(`cp needs sh and tar in the image of ${pod.metadata.name}`);
     if (code !== 0)
       throw copyFailure(`copying failed in ${pod.metadata.name}: ${message.trim() || `exit code ${code}`}`);
+  }
+
+  /** Runs a script that prints paths, each followed by a NUL byte. */
+  async function listPaths(command: readonly string[]): Promise<readonly string[]> {
+    const output = new PassThrough();
+    const listing = sh(command, { onStdout: (bytes) => void output.write(bytes) }).finally(() => output.end());
+    const [bytes] = await Promise.all([readBytes(output, mountPointsMaxBytes), listing]);
+    return bytes.toString().split('\0').slice(0, -1);
   }
 
   const files: ContainerFiles = {
@@ -162,13 +180,18 @@ export function openContainerFiles(session: Session, pod: Pod): ContainerFiles {
         over.abort();
       }
     },
-    async listMountPoints() {
-      const output = new PassThrough();
-      const listing = sh([mountPointsScript], { onStdout: (bytes) => void output.write(bytes) }).finally(() =>
-        output.end(),
-      );
-      const [bytes] = await Promise.all([readBytes(output, mountPointsMaxBytes), listing]);
-      return bytes.toString().split('\0').slice(0, -1);
+    listMountPoints: () => listPaths([mountPointsScript]),
+    async checkAvailable(path) {
+      if (!hasOnlyMounts) return;
+      const mounts = pod.spec.containers[0]?.volumeMounts ?? [];
+      const paths = [path, ...mounts.map(({ mountPath }) => mountPath)];
+      const [real, ...points] = (await listPaths([realPathsScript, ...paths])).map((one) => posix.join(one, '/'));
+      const innermost = points.filter((point) => real?.startsWith(point)).toSorted((a, b) => b.length - a.length)[0];
+      const mount = mounts.find((_, index) => innermost !== undefined && points[index] === innermost);
+      const volume = pod.spec.volumes?.find(({ name }) => name === mount?.name);
+      if (volume && !volume.emptyDir) return;
+      const problem = `${path} is outside the volumes and bind mounts`;
+      throw copyFailure(`${problem}, which are all that containerd keeps of a stopped service: start the service`);
     },
     async write(archive, directory) {
       const broken = new AbortController();
@@ -187,13 +210,13 @@ export function openContainerFiles(session: Session, pod: Pod): ContainerFiles {
 const pollMs = 100;
 
 /**
- * Starts a temporary pod that exposes the files of a stopped or exited replica, calls `use` with that pod, and then
- * removes it.
+ * Starts a temporary pod that exposes the files of a stopped or exited replica, calls `use` with those files, and then
+ * removes the pod.
  */
 export async function withFilesPod(
   session: Session,
   { service, index }: { readonly service: ServiceState; readonly index: number },
-  use: (pod: Pod) => Promise<void>,
+  use: (files: ContainerFiles) => Promise<void>,
 ): Promise<void> {
   try {
     const pod = await startFilesPod(session, service, buildFilesPod(service, index));
@@ -202,11 +225,7 @@ export async function withFilesPod(
       const why = terminated?.message ?? waiting?.message ?? pod.status?.message ?? '';
       throw copyFailure(`can't reach the files of a stopped service, which needs sh in its image: ${why}`);
     }
-    if (!runsInSandbox(pod))
-      session.report(
-        'warning: with containerd, a service that does not run has only the files of its image, volumes and bind mounts',
-      );
-    await use(pod);
+    await use(openContainerFiles(session, pod, { hasOnlyMounts: !runsInSandbox(pod) }));
   } finally {
     await releaseFiles(session, service.object);
   }

@@ -2,7 +2,6 @@
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import type { Pod } from '@flotilla/api';
 import { OperatingError, writeOutputFile } from '@flotilla/base';
 import { isAtRest } from '../../project/cluster/file-access.ts';
 import { readState } from '../../project/cluster/project-state.ts';
@@ -45,8 +44,10 @@ export function parseCopy(source: string, destination: string): Copy {
   return { service, direction: from ? 'out' : 'in', local, remote: path.startsWith('/') ? path : `/${path}` };
 }
 
+type UseFiles = (files: ContainerFiles) => Promise<void>;
+
 /**
- * Returns the replica that `--index` names, or else all replicas, each with a function that lends a pod with its files.
+ * Returns the replica that `--index` names, or else all replicas, each with a function that lends its files.
  * @throws OperatingError `COMPOSE_NOT_UP` if there is none
  */
 async function findReplicas(session: Session, flags: CpFlags) {
@@ -59,13 +60,13 @@ async function findReplicas(session: Session, flags: CpFlags) {
     const running = listRunningReplicas(service).map(({ number, pod }) => ({
       key,
       number,
-      use: (use: (pod: Pod) => Promise<void>) => use(pod),
+      use: (use: UseFiles) => use(openContainerFiles(session, pod)),
     }));
     if (!isAtRest(service) || running.length > 0) return running;
     return Array.from({ length: service.object.spec.replicas ?? 1 }, (_, index) => ({
       key,
       number: index + 1,
-      use: (use: (pod: Pod) => Promise<void>) => withFilesPod(session, { service, index: index + 1 }, use),
+      use: (use: UseFiles) => withFilesPod(session, { service, index: index + 1 }, use),
     }));
   });
   const chosen = replicas.filter(({ number }) => number === (flags.index ?? number));
@@ -92,9 +93,10 @@ export async function exportFiles(session: Session, { output, ...flags }: Export
       'refusing to write an archive to a terminal: give -o FILE, or redirect it',
     );
   const [replica] = await findReplicas(session, flags);
-  await replica?.use(async (pod) => {
-    const files = openContainerFiles(session, pod);
-    const archive = packEntries(files.read(await files.describe('/', { follows: false }), { skipsMounts: true }), '');
+  await replica?.use(async (files) => {
+    const root = await files.describe('/', { follows: false });
+    await files.checkAvailable(root.path);
+    const archive = packEntries(files.read(root, { skipsMounts: true }), '');
     if (output === undefined) await pipeline(archive, process.stdout, { end: false, signal: session.signal });
     else await writeOutputFile(output, archive);
   });
@@ -106,7 +108,7 @@ export async function cp(session: Session, copy: Copy, flags: CpFlags): Promise<
   if (local === '-' && chosen.length > 1)
     throw new OperatingError('INVALID_OPTIONS', 'standard input can go to only one replica: choose it with --index');
   for (const { key, use } of chosen) {
-    await use((pod) => (direction === 'in' ? copyIn : copyOut)(session, openContainerFiles(session, pod), copy, flags));
+    await use((files) => (direction === 'in' ? copyIn : copyOut)(session, files, copy, flags));
     reportService(session, key, direction === 'in' ? `Copied ${local} to ${remote}` : `Copied ${remote} to ${local}`);
   }
 }
@@ -151,6 +153,7 @@ async function copyOut(
 ): Promise<void> {
   const follows = flags.followLink === true || meansDirectory(remote);
   const source = { text: remote, found: await files.describe(resolve(remote), { follows }) };
+  await files.checkAvailable(source.found.path);
   if (source.found.type === 'absent') throw copyFailure(`${remote} does not exist in the container`);
   if (local === '-') {
     if (process.stdout.isTTY)
@@ -187,6 +190,7 @@ async function copyIn(
     if (destination.found.type !== 'directory')
       throw copyFailure(`an archive needs a directory, which ${remote} is not`);
     if (process.stdin.isTTY) throw new OperatingError('INVALID_OPTIONS', 'pipe a tar archive into this command');
+    await files.checkAvailable(destination.found.path);
     return files.write(process.stdin, destination.found.path);
   }
   const root = flags.followLink || meansDirectory(local) ? realpathSync(local) : resolve(local);
@@ -197,6 +201,7 @@ async function copyIn(
   const present =
     target === destination.found.path ? destination.found : await files.describe(target, { follows: false });
   if (present.type !== 'absent' && present.type !== type) throw copyFailure(`can't replace ${target} with a ${type}`);
+  await files.checkAvailable(present.type === 'directory' ? target : dirname(target));
   const owned = flags.archive ? entries : entries.map((entry) => ({ ...entry, uid: 0, gid: 0 }));
   // Send only the contents if the directory already exists, so that it keeps its owner and mode.
   if (present.type === 'directory') return files.write(packEntries(owned, ''), target);
