@@ -91,7 +91,10 @@ export async function testSwarm(t: Test, cluster: Cluster): Promise<void> {
         await rejection(`service create -d --name odd --sysctl a=b -e A={{.Task.Slot}} ${webImage}`),
         /Sysctls.* not supported; templates/,
       );
-      t.match(await rejection('service update -d --init shop_my_db'), 'Init is not supported, and is ignored');
+      t.match(
+        await rejection('service update -d --log-driver syslog shop_my_db'),
+        'LogDriver.Name is not supported, and is ignored',
+      );
       writeFileSync(join(directory, 'word.txt'), 'changed');
       t.match(await rejection('stack deploy -d -c stack.yaml shop'), 'only updates to Labels are allowed');
     },

@@ -92,6 +92,9 @@ export interface ContainerSpec {
   readonly OpenStdin?: boolean;
   readonly ReadOnly?: boolean;
   readonly Mounts?: readonly MountSpec[];
+  readonly Init?: boolean;
+  readonly Ulimits?: readonly { readonly Name: string; readonly Soft?: number; readonly Hard?: number }[];
+  readonly StopSignal?: string;
   readonly StopGracePeriod?: number;
   readonly Healthcheck?: {
     readonly Test?: readonly string[];

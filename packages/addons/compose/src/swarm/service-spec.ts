@@ -15,6 +15,7 @@ import type {
   Task,
   UpdatePolicy,
 } from '../stack-service/stack-service.ts';
+import { parseStopSignal } from '../stack-service/stop-signal.ts';
 import type { ContainerSpec, FileTarget, MountSpec, ResourceAmounts, ServiceSpec, UpdateConfig } from './engine-api.ts';
 
 export interface SpecContext {
@@ -122,6 +123,11 @@ function containerOf(container: ContainerSpec): Task {
     noNewPrivileges: container.Privileges?.NoNewPrivileges,
     capAdd: container.CapabilityAdd,
     capDrop: container.CapabilityDrop,
+    init: container.Init || undefined,
+    ulimits: container.Ulimits?.length
+      ? container.Ulimits.map(({ Name, Soft = 0, Hard = 0 }) => ({ name: Name, soft: Soft, hard: Hard }))
+      : undefined,
+    stopSignal: parseStopSignal(container.StopSignal ?? ''),
     stopGraceSeconds: secondsOf(container.StopGracePeriod),
     mounts: container.Mounts?.map(mountOf),
     files: [
@@ -209,6 +215,7 @@ const honored = new RegExp(
     'TaskTemplate.Resources.(Limits|Reservations).(NanoCPUs|MemoryBytes)',
     'TaskTemplate.ContainerSpec.(Image|Labels|Command|Args|Hostname|Env|Dir|User|Groups|TTY|OpenStdin|ReadOnly|StopGracePeriod|Hosts)',
     'TaskTemplate.ContainerSpec.(Isolation|CapabilityAdd|CapabilityDrop|DNSConfig.Search|Privileges.NoNewPrivileges)',
+    'TaskTemplate.ContainerSpec.(Init|Ulimits|StopSignal)',
     'TaskTemplate.ContainerSpec.Healthcheck.(Test|Interval|Timeout|StartPeriod|Retries)',
     'TaskTemplate.ContainerSpec.(Secrets|Configs).((Secret|Config)(ID|Name)|File.(Name|Mode|UID|GID))',
     'TaskTemplate.ContainerSpec.Mounts.(Type|Source|Target|ReadOnly|Consistency|TmpfsOptions.(SizeBytes|Mode)|BindOptions.CreateMountpoint|VolumeOptions.(NoCopy|Subpath|Labels))',
@@ -229,7 +236,7 @@ export interface Unsupported {
 }
 
 export function unsupportedIn(spec: ServiceSpec): Unsupported {
-  const { Env = [], Hostname = '', Mounts = [], Groups = [] } = spec.TaskTemplate.ContainerSpec;
+  const { Env = [], Hostname = '', Mounts = [], Groups = [], StopSignal } = spec.TaskTemplate.ContainerSpec;
   const paths = [...new Set(pathsOf(spec, ''))].map((path) => path.replace(/^TaskTemplate\.(ContainerSpec\.)?/, ''));
   const templates = [...Env, Hostname, ...Mounts.map(({ Source = '' }) => Source)].flatMap(
     (text) => /\{\{\s*\.(Service|Node|Task)\.\w*/.exec(text)?.[0] ?? [],
@@ -239,6 +246,7 @@ export function unsupportedIn(spec: ServiceSpec): Unsupported {
     errors: [
       ...paths.filter((path) => essential.test(path)).map((path) => `${path} is not supported`),
       ...templates.map((template) => `templates such as ${template}}} are not supported`),
+      ...(StopSignal && !parseStopSignal(StopSignal) ? [`"${StopSignal}" is not a signal`] : []),
       ...Groups.filter((group) => !/^\d+$/.test(group)).map(
         (group) => `the group "${group}" must be given as a number`,
       ),

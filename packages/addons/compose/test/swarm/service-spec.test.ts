@@ -40,6 +40,11 @@ const cases: readonly (readonly [title: string, ServiceSpec, task: object, field
     service({ Command: ['a'], Args: ['b'], Dir: '/w', Env: ['A=1=2', 'B=', 'UNSET'], StopGracePeriod: 1.5 * second }),
     { entrypoint: ['a'], command: ['b'], workingDir: '/w', environment: { A: '1=2', B: '' }, stopGraceSeconds: 2 },
   ],
+  [
+    'the stop signal, the init process and the ulimits are passed on',
+    service({ StopSignal: 'quit', Init: true, Ulimits: [{ Name: 'nofile', Soft: 1, Hard: 2 }] }),
+    { stopSignal: 'SIGQUIT', init: true, ulimits: [{ name: 'nofile', soft: 1, hard: 2 }] },
+  ],
   ["an empty command keeps the image's entrypoint", service({ Command: [], Isolation: 'default' }), {}],
   [
     "the container's settings are passed on",
@@ -256,7 +261,7 @@ await t.test('unsupportedIn warns once about each Swarm field that is ignored', 
     RestartPolicy: { Condition: 'any', MaxAttempts: 3, Delay: second, Window: 0 },
   };
   const spec = service({ Init: true, StopSignal: '', Ulimits: [], Secrets: files }, template, { NameSuffix: 'a' });
-  const ignored = ['Init', 'Secrets.File.Future', 'LogDriver.Name', 'RestartPolicy.Delay', 'NameSuffix'];
+  const ignored = ['Secrets.File.Future', 'LogDriver.Name', 'RestartPolicy.Delay', 'NameSuffix'];
   t.strictSame(unsupportedIn(spec), {
     warnings: ignored.map((path) => `${path} is not supported, and is ignored`),
     errors: [],
@@ -279,6 +284,7 @@ await t.test(
         { Mounts: [{ Source: '{{.Service.Name}}', Target: '/a' }] },
         'templates such as {{.Service.Name}} are not supported',
       ],
+      [{ StopSignal: 'NOPE' }, '"NOPE" is not a signal'],
       [{ Groups: ['a1'] }, 'the group "a1" must be given as a number'],
       [{ Groups: ['1a'] }, 'the group "1a" must be given as a number'],
     ] as const;

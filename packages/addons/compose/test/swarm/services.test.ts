@@ -24,10 +24,10 @@ await t.test(
   async (t) => {
     const { call, get, stored, setStatus } = await startEngine(t);
     const EndpointSpec = { Ports: [{ TargetPort: 80 }] };
-    const sent = serviceSpec('a_b', { Init: true }, { EndpointSpec, ...replicated(3) });
+    const sent = serviceSpec('a_b', { OomScoreAdj: 1 }, { EndpointSpec, ...replicated(3) });
     const answer = await call(create, { ...sent, Labels: null });
     const ID = dockerId(await stored('a-b-648fa'));
-    t.strictSame(answer, [201, { ID, Warnings: ['Init is not supported, and is ignored'] }]);
+    t.strictSame(answer, [201, { ID, Warnings: ['OomScoreAdj is not supported, and is ignored'] }]);
     const described = { ID, Version: { Index: 1 }, CreatedAt: createdAt, UpdatedAt: createdAt, Spec: sent };
     t.strictSame(await get('/services/a_b'), {
       ...described,

@@ -2,15 +2,12 @@
  * Translates the keys of a Compose service that configure its process: command, init process, stop signal, limits,
  * sysctls and lifecycle hooks.
  */
-import { constants } from 'node:os';
 import { type StringMap, type Ulimit, kernelMaxPids } from '@flotilla/api';
 import { shellQuote } from '@flotilla/base';
 import type { Task } from '../../stack-service/stack-service.ts';
+import { parseStopSignal } from '../../stack-service/stop-signal.ts';
 import { type Subject, toWholeSeconds, unlessEmpty } from './subject.ts';
 
-const lastSignal = 64;
-/** SIGRTMIN as the C library defines it on Linux. */
-const firstRealTimeSignal = 34;
 /** The default per-pod process limit, that is, the default of the kubelet's `--pod-max-pids`. */
 const usualPodMaxPids = 4096;
 
@@ -72,18 +69,9 @@ function sysctlsOf({ service, refuse }: Subject): StringMap | undefined {
   return sysctls;
 }
 
-/**
- * Normalizes the service's `stop_signal` to a name such as `SIGTERM`. Real-time and numeric signals are returned as a
- * number in a string.
- */
 function stopSignalOf({ service: { stop_signal: given }, refuse }: Subject): string | undefined {
   if (!given) return undefined;
-  const name = given.toUpperCase().replace(/^SIG/, '');
-  if (`SIG${name}` in constants.signals) return `SIG${name}`;
-  const [, end, offset = 0] = /^RT(MIN|MAX)([-+]\d+)?$/.exec(name) ?? [];
-  const base = end === 'MIN' ? firstRealTimeSignal : lastSignal;
-  const number = end ? base + Number(offset) : /^\d+$/.test(given) ? Number(given) : 0;
-  return number >= 1 && number <= lastSignal ? String(number) : refuse('stop_signal', `"${given}" is not a signal`);
+  return parseStopSignal(given) ?? refuse('stop_signal', `"${given}" is not a signal`);
 }
 
 /**
