@@ -43,7 +43,7 @@ export interface Joining extends Site {
 /**
  * Joins a project to its networks: labels its Namespace, and reserves the subnets of fixed addresses with ServiceCIDRs.
  * @throws OperatingError `COMPOSE_NETWORK_UNAVAILABLE` if a subnet is unknown or already in use, or if the user may not
- *   create ServiceCIDRs
+ *   create ServiceCIDRs or join an external network
  */
 export async function joinNetworks(joining: Joining, networks: readonly ProjectNetwork[]): Promise<void> {
   await labelNamespace(joining, networks);
@@ -72,21 +72,29 @@ async function labelNamespace({ api, home, warn }: Joining, networks: readonly P
   if (changes.length === 0) return;
   const isNew = ({ ownName }: ProjectNetwork): boolean => changes.some(([key]) => key === memberPrefix + ownName);
   const shared = networks.filter((network) => network.naming !== 'default' && isNew(network));
+  const external = shared.filter(({ naming }) => naming === 'external');
   try {
     const body = { metadata: { labels: Object.fromEntries(changes) } };
     await api.resource(namespaces).patch(home.metadata, { type: 'application/merge-patch+json', body });
-    const external = shared.filter(({ naming }) => naming === 'external');
-    const { items } = external.length > 0 ? await api.resource(namespaces).list() : { items: [] };
-    const known = items.filter(({ metadata }) => metadata.name !== home.metadata.name).flatMap(listDockerNetworks);
-    for (const name of new Set(external.map((network) => network.name)))
-      if (!known.includes(toObjectName(name))) warn(`no other project is on the external network ${name} yet`);
   } catch (error) {
     if (!isForbidden(error)) throw error;
-    for (const { name } of shared)
-      warn(
-        `network ${name} connects only this project's services, because you may not label the namespace ${home.metadata.name}`,
-      );
+    const reason = `you may not label the namespace ${home.metadata.name}`;
+    // The project that defines an external network may have made it internal, which only holds for its members.
+    const [unjoined] = external;
+    if (unjoined) {
+      const label = `${memberPrefix}${unjoined.ownName}=${toObjectName(unjoined.name)}`;
+      const remedy = `ask an administrator for the label ${label}, or remove \`external: true\``;
+      const message = `can't join the external network ${unjoined.name}, because ${reason}: ${remedy}`;
+      throw new OperatingError('COMPOSE_NETWORK_UNAVAILABLE', message, { cause: error });
+    }
+    for (const { name } of shared) warn(`network ${name} connects only this project's services, because ${reason}`);
+    return;
   }
+  const all = external.length > 0 ? await unlessForbidden(api.resource(namespaces).list()) : undefined;
+  if (!all) return;
+  const known = all.items.filter(({ metadata }) => metadata.name !== home.metadata.name).flatMap(listDockerNetworks);
+  for (const name of new Set(external.map((network) => network.name)))
+    if (!known.includes(toObjectName(name))) warn(`no other project is on the external network ${name} yet`);
 }
 
 /**

@@ -181,7 +181,10 @@ await t.test('two Compose projects share a network if their networks have the sa
     verb === 'patch' && ref.resource === 'namespaces'
       ? Promise.reject(forbidden({ group: '', resource: 'namespaces' }, 'team', 'no'))
       : undefined;
-  t.match(await cluster.up('team', onOuter('one_default')), [/connects only this project's services/]);
+  await t.rejects(cluster.up('team', onOuter('one_default')), /can't join the external network one_default/);
+  t.strictSame((await cluster.api.resource(stackServices).list({ namespace: 'team' })).items, []);
+  const named = `${web()}\nnetworks: {default: {name: own}}`;
+  t.match(await cluster.up('team', named), [/connects only this project's services/]);
 });
 
 await t.test(
