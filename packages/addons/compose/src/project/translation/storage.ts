@@ -201,7 +201,7 @@ function bindOf(mount: ServiceMount, path: readonly string[], context: Context):
     return hostPath;
   }
   if (!mount.read_only) warn(path, `${source} is copied to the cluster, and is read-only there`);
-  warnIfOutsideProject(source, path, context);
+  checkCopiedFile(source, path, context);
   const copy = buildContent({ kind: 'Secret', stem: basename(source), content: readFileSync(source) }, project);
   context.addObject(copy);
   return {
@@ -216,11 +216,16 @@ function bindOf(mount: ServiceMount, path: readonly string[], context: Context):
 /**
  * Warns if a file that will be copied to the cluster is outside the project directory. Docker Compose never sends such
  * files to a remote engine, so a user would not expect a third-party project to upload them.
+ * @throws OperatingError `COMPOSE_INVALID` if a symbolic link leads there, which the Compose file does not show
  */
-function warnIfOutsideProject(file: string, path: readonly string[], { project, warn }: Context): void {
+function checkCopiedFile(file: string, path: readonly string[], { project, warn }: Context): void {
   const realPath = realpathSync(file);
-  if (posix.relative(realpathSync(project.directory), realPath).startsWith('../'))
-    warn(path, `${realPath} is outside the project, and is copied to the cluster`);
+  if (!posix.relative(realpathSync(project.directory), realPath).startsWith('../')) return;
+  if (file.startsWith(`${project.directory}/`)) {
+    const problem = `${file} leads to ${realPath}, which is outside the project and would be copied to the cluster`;
+    throw invalidFileError(project.positionOf(path), `${problem}: if you want that, name it in a secret or config`);
+  }
+  warn(path, `${realPath} is outside the project, and is copied to the cluster`);
 }
 
 /** Matches the supported tmpfs options other than `size`. */
@@ -291,7 +296,7 @@ function fileOf(
     return { ...mount, name: toObjectName(name) };
   }
   const object = buildSecretOrConfig(section, source, context);
-  if (file !== undefined && !context.sharesFiles) warnIfOutsideProject(file, [section, source], context);
+  if (file !== undefined && !context.sharesFiles) checkCopiedFile(file, [section, source], context);
   context.addObject(object);
   return { ...mount, name: object.metadata.name };
 }

@@ -229,24 +229,30 @@ volumes: {a: , b: , c: }`,
 );
 
 await t.test(
-  'translate warns before a file from outside the project directory is copied to a remote cluster',
+  'translate copies a file from outside the project directory to a remote cluster only if the Compose file names it',
   async (t) => {
     const home = t.testdir({
       id_rsa: 'private',
-      shop: {
-        'own.conf': 'public',
-        'linked.conf': t.fixture('symlink', '../id_rsa'),
-        'compose.yaml': `${web('volumes: [./own.conf:/a:ro, ./linked.conf:/b:ro], secrets: [own, key], configs: [linked]')}
-secrets: {own: {file: own.conf}, key: {file: ~/id_rsa}}
-configs: {linked: {file: linked.conf}}`,
-      },
+      shop: { 'own.conf': 'public', 'linked.conf': t.fixture('symlink', '../id_rsa'), up: t.fixture('symlink', '..') },
     });
-    const project = loadProject({ cwd: join(home, 'shop'), env: { HOME: home }, warn: (message) => t.fail(message) });
-    const { warnings } = translate(project, { sharesFiles: false });
+    const warningsOf = (text: string, { sharesFiles = false } = {}) => {
+      writeFileSync(join(home, 'shop/compose.yaml'), text);
+      const project = loadProject({ cwd: join(home, 'shop'), env: { HOME: home }, warn: (message) => t.fail(message) });
+      return translate(project, { sharesFiles }).warnings;
+    };
+    const named = `${web('volumes: [./own.conf:/a:ro], secrets: [own, key]')}
+secrets: {own: {file: own.conf}, key: {file: ~/id_rsa}}`;
     t.same(
-      warnings.map((warning) => /: ([\w.]+): \/.+id_rsa is outside the project/.exec(warning)?.[1]),
-      ['services.web.volumes', 'secrets.key', 'configs.linked'],
+      warningsOf(named).map((warning) => /: ([\w.]+): \/.+id_rsa is outside the project/.exec(warning)?.[1]),
+      ['secrets.key'],
     );
-    t.same(translate(project, { sharesFiles: true }).warnings, [], 'a local cluster sees the files, as Docker does');
+    const linked = [
+      web('volumes: [./linked.conf:/b:ro]'),
+      `${web('configs: [linked]')}\nconfigs: {linked: {file: linked.conf}}`,
+      `${web('secrets: [key]')}\nsecrets: {key: {file: up/id_rsa}}`,
+    ];
+    for (const text of linked) t.throws(() => warningsOf(text), /leads to \/.+id_rsa, which is outside the project/);
+    for (const text of [named, ...linked])
+      t.same(warningsOf(text, { sharesFiles: true }), [], 'a local cluster sees the files, as Docker does');
   },
 );
