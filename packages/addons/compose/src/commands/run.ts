@@ -157,9 +157,7 @@ async function create(session: Session, flags: RunFlags, images: Images): Promis
   const imageIds = await ensureImages(own, { ...builds, pull, images, print, report });
   const pinned = await pinPushedImages(session, { project: own, translation, imageIds, images });
   const services = new Map(
-    [...pinned.services].flatMap(([other, object]) =>
-      other === service ? [[key, toOneOff(object, options)]] : [],
-    ),
+    [...pinned.services].flatMap(([other, object]) => (other === service ? [[key, toOneOff(object, options)]] : [])),
   );
   await enableAddon(session);
   const followed = await followState(session, session.group);
