@@ -182,16 +182,7 @@ export function openContainerFiles(session: Session, pod: Pod, { hasOnlyMounts =
     },
     listMountPoints: () => listPaths([mountPointsScript]),
     async checkAvailable(path) {
-      if (!hasOnlyMounts) return;
-      const mounts = pod.spec.containers[0]?.volumeMounts ?? [];
-      const paths = [path, ...mounts.map(({ mountPath }) => mountPath)];
-      const [real, ...points] = (await listPaths([realPathsScript, ...paths])).map((one) => posix.join(one, '/'));
-      const innermost = points.filter((point) => real?.startsWith(point)).toSorted((a, b) => b.length - a.length)[0];
-      const mount = mounts.find((_, index) => innermost !== undefined && points[index] === innermost);
-      const volume = pod.spec.volumes?.find(({ name }) => name === mount?.name);
-      if (volume && !volume.emptyDir) return;
-      const problem = `${path} is outside the volumes and bind mounts`;
-      throw copyFailure(`${problem}, which are all that containerd keeps of a stopped service: start the service`);
+      if (hasOnlyMounts) await checkInVolume(pod, path, (paths) => listPaths([realPathsScript, ...paths]));
     },
     async write(archive, directory) {
       const broken = new AbortController();
@@ -205,6 +196,22 @@ export function openContainerFiles(session: Session, pod: Pod, { hasOnlyMounts =
     },
   };
   return files;
+}
+
+async function checkInVolume(
+  pod: Pod,
+  path: string,
+  resolvePaths: (paths: readonly string[]) => Promise<readonly string[]>,
+): Promise<void> {
+  const mounts = pod.spec.containers[0]?.volumeMounts ?? [];
+  const paths = [path, ...mounts.map(({ mountPath }) => mountPath)];
+  const [real, ...points] = (await resolvePaths(paths)).map((one) => posix.join(one, '/'));
+  const innermost = points.filter((point) => real?.startsWith(point)).toSorted((a, b) => b.length - a.length)[0];
+  const mount = mounts.find((_, index) => innermost !== undefined && points[index] === innermost);
+  const volume = pod.spec.volumes?.find(({ name }) => name === mount?.name);
+  if (volume && !volume.emptyDir) return;
+  const problem = `${path} is outside the volumes and bind mounts`;
+  throw copyFailure(`${problem}, which are all that containerd keeps of a stopped service: start the service`);
 }
 
 const pollMs = 100;

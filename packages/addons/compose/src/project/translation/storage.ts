@@ -197,13 +197,9 @@ function bindOf(mount: ServiceMount, path: readonly string[], context: Context):
   if (!`${source}/`.startsWith(`${project.directory}/`)) return hostPath;
   const stats = statSync(source, { throwIfNoEntry: false });
   if (!stats?.isFile() || stats.size > contentMaxBytes) {
-    if (!hostPath.mustExist) {
-      const problem = `${source} can't be copied to the cluster, so the service would find it empty on each new node`;
-      const remedy = 'use a named volume or the image, or put it on the nodes and set bind.create_host_path to false';
-      throw invalidFileError(project.positionOf(path), `${problem}: ${remedy}`);
-    }
     warn(path, `${source} is not copied: it must exist on each node that may run the service`);
-    return hostPath;
+    // A node that created the directory would run the service without its files.
+    return { ...hostPath, mustExist: true };
   }
   if (!mount.read_only) warn(path, `${source} is copied to the cluster, and is read-only there`);
   checkCopiedFile(source, path, context);

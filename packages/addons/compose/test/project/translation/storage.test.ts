@@ -192,6 +192,10 @@ await t.test(
       files: [{ kind: 'Secret', name, key: 'content', target: '/a', ...more }],
       objects: [immutable('Secret', name, { data: { content: btoa(content) } })],
     });
+    const notCopied = (name: string) => ({
+      mounts: [{ type: 'bind', source: `/home/shop/${name}`, target: '/a', mustExist: true }],
+      warnings: [`services.web.volumes: ${name} is not copied: it must exist on each node that may run the service`],
+    });
     const cases = [
       ['./file:/a:ro', copied('file-73e1267cda', 'text')],
       [
@@ -201,6 +205,8 @@ await t.test(
           warnings: ['services.web.volumes: file is copied to the cluster, and is read-only there'],
         },
       ],
+      ['./directory:/a', notCopied('directory')],
+      ['./missing:/a', notCopied('missing')],
       ['../shopping:/a', { mounts: bind('/home/shopping') }],
     ] as const;
     for (const [volume, results] of cases)
@@ -210,30 +216,16 @@ await t.test(
   },
 );
 
-await t.test('on a remote cluster, a project directory is refused unless it must exist on the node', async (t) => {
-  const setup = { tree, cluster: 'remote' } as const;
-  for (const name of ['directory', 'missing']) {
-    t.match(
-      describeRefusal(() => translateFile(web(`volumes: ["./${name}:/a"]`), setup)),
-      `services.web.volumes: ${name} can't be copied to the cluster`,
-    );
-    const mount = `{type: bind, source: ./${name}, target: /a, bind: {create_host_path: false}}`;
-    const { task, warnings } = translateFile(web(`volumes: [${mount}]`), setup);
-    t.strictSame(task?.mounts, [{ type: 'bind', source: `/home/shop/${name}`, target: '/a', mustExist: true }]);
-    t.strictSame(warnings, [
-      `services.web.volumes: ${name} is not copied: it must exist on each node that may run the service`,
-    ]);
-  }
-});
-
 await t.test('translate copies a file to a remote cluster only if the file is at most 1 MiB', async (t) => {
   const setup = (bytes: number) => ({ tree: { file: Buffer.alloc(bytes) }, cluster: 'remote' }) as const;
   const [mounted, secret] = [
     web('volumes: ["./file:/a:ro"]'),
     `${web('secrets: [key]')}\nsecrets: {key: {file: file}}`,
   ];
-  t.equal(translateFile(mounted, setup(mebibyte)).objects.length, 1);
-  t.throws(() => translateFile(mounted, setup(mebibyte + 1)), /file can't be copied to the cluster/);
+  t.strictSame(
+    [mebibyte, mebibyte + 1].map((bytes) => translateFile(mounted, setup(bytes)).objects.length),
+    [1, 0],
+  );
   t.strictSame(
     [mebibyte, mebibyte + 1].map((bytes) => describeRefusal(() => translateFile(secret, setup(bytes)))),
     ['accepted', 'compose.yaml:2: secrets.key: is larger than 1 MiB: use a volume'],
@@ -307,12 +299,12 @@ await t.test(
   async (t) => {
     const { project } = load(`
 services:
-  web: {image: i, environment: {PUID: "1000"}, volumes: ["/srv:/app", "a:/a"]}
+  web: {image: i, environment: {PUID: "1000"}, volumes: [".:/app", "a:/a"]}
   worker: {image: i, volumes: ["a:/a", "b:/b"]}
   backup: {image: i, volumes: ["b:/b"]}
   heir: {image: i, volumes_from: [backup]}
-  alone: {image: i, user: "1000:1000", volumes: ["/srv:/app"]}
-  other: {image: i, environment: {LIMIT: "1000"}, volumes: ["/srv:/app", "c:/c"]}
+  alone: {image: i, user: "1000:1000", volumes: [".:/app"]}
+  other: {image: i, environment: {LIMIT: "1000"}, volumes: [".:/app", "c:/c"]}
   beside: {image: i, user: "1000", volumes: ["c:/c"]}
 volumes: {a: , b: , c: }`);
     const keeping = (uid: number, ...names: string[]) => {

@@ -158,9 +158,9 @@ await t.test(
     t.same(local.directories, [join(local.cwd, 'absent')]);
     t.equal(local.spec?.task.mounts?.length, 3);
 
-    t.throws(() => translated(t, text, { files, sharesFiles: false }), /absent can't be copied/);
-    const remote = translated(t, web('volumes: ["./file:/file:ro", "/etc:/etc"]'), { files, sharesFiles: false });
+    const remote = translated(t, text, { files, sharesFiles: false });
     t.match(remote.spec?.task.files, [{ kind: 'Secret', target: '/file' }]);
+    t.match(remote.warnings, [/absent is not copied/]);
     t.same(remote.directories, []);
     t.throws(() => translated(t, web('volumes: [{type: bind, source: absent, target: /a}]')), /absent does not exist/);
   },
