@@ -27,6 +27,7 @@ export const appsHubRules: readonly rbacV1.PolicyRule[] = [
 
 export const shadowRules: readonly rbacV1.PolicyRule[] = [
   { verbs: [...reads, 'create', 'update', 'delete'], apiGroups, resources: ['manifests'] },
+  { verbs: ['get'], apiGroups: [''], resources: ['namespaces'] },
   { verbs: ['list'], apiGroups: ['apiextensions.k8s.io'], resources: ['customresourcedefinitions'] },
   { verbs: ['create'], apiGroups: ['authorization.k8s.io'], resources: ['subjectaccessreviews'] },
 ];

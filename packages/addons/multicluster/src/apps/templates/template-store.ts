@@ -13,6 +13,7 @@ import {
   deletedStatus,
   matchesFields,
   matchesLabels,
+  namespaces,
   notFound,
   objectWrite,
   parseFieldSelector,
@@ -78,6 +79,16 @@ export function createTemplateStore(client: ApiClient, clock: Clock) {
     usage.bytes += bytes;
   };
 
+  /**
+   * Returns the owner reference that deletes a template together with its namespace, if the parent has that namespace.
+   * The next tenant of that name could otherwise read the template.
+   */
+  const findOwner = async (name: string | undefined) => {
+    const namespace = name ? await unlessNotFound(client.resource(namespaces).get({ name })) : undefined;
+    const uid = namespace?.metadata.uid;
+    return name && uid ? { apiVersion: 'v1', kind: 'Namespace', name, uid } : undefined;
+  };
+
   const write = async (
     request: WriteRequest,
     options: { readonly dryRun: boolean },
@@ -96,8 +107,10 @@ export function createTemplateStore(client: ApiClient, clock: Clock) {
     );
     const old = manifest && (builtinKinds.byType(manifest.template) ?? kind).toStored(templateIn(manifest));
     const { object } = change.settle(old, change.propose(old));
-    if (old && storedIfUnchanged(object, old) === old) return change.view(old);
-    const next = buildManifest(kind.plural, kind.fromStored(object));
+    const owner = manifest?.metadata.ownerReferences?.length ? undefined : await findOwner(object.metadata.namespace);
+    if (old && !owner && storedIfUnchanged(object, old) === old) return change.view(old);
+    const built = buildManifest(kind.plural, kind.fromStored(object));
+    const next = owner ? { ...built, metadata: { ...built.metadata, ownerReferences: [owner] } } : built;
     await charge(target, storedBytes(next.template) - (manifest ? storedBytes(manifest.template) : 0));
     try {
       const written = await (manifest

@@ -10,6 +10,7 @@ import {
   customResourceDefinitions,
   encodeProtobuf,
   expired,
+  namespaces,
   serviceUnavailable,
 } from '@flotilla/api';
 import { type Transport, clientOver, createMemoryServer } from '@flotilla/api-client';
@@ -407,6 +408,19 @@ t.test(
     t.hasStrict((await call('GET', `${path}/web`)).json, { apiVersion: 'autoscaling/v2', spec: { maxReplicas: 3 } });
   },
 );
+
+t.test("the parent's Namespace owns the Manifests of new templates, and of those that are written again", async (t) => {
+  const { outcome, stored, client } = await startShadowApi(t);
+  const owners = async () => (await stored()).map(({ metadata }) => metadata.ownerReferences);
+  await outcome('POST', configMaps, configMap({}));
+  t.strictSame(await owners(), [undefined], 'the namespace need not exist in the parent');
+  const shop = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } };
+  const { uid } = (await client.resource(namespaces).create(shop)).metadata;
+  await outcome('PATCH', `${configMaps}/web`, {}, asMergePatch);
+  await outcome('POST', deployments, workload());
+  const owner = { apiVersion: 'v1', kind: 'Namespace', name: 'shop', uid };
+  t.strictSame(await owners(), [[owner], [owner]]);
+});
 
 t.test('the shadow API makes up to five attempts when the update of a Manifest conflicts', async (t) => {
   const { outcome, server } = await startShadowApi(t);
