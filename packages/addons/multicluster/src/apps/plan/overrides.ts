@@ -39,8 +39,8 @@ export interface OverrideFailure {
   readonly set: OverrideSet;
   readonly message: string;
   /**
-   * True if the override was skipped because its JSON patch refers to a missing path, as in Clusternet. After any other
-   * failure, the result must not be deployed.
+   * True if only a `remove` operation was skipped, because its path is missing. After any other failure, the result
+   * must not be deployed.
    */
   readonly isSkipped: boolean;
 }
@@ -53,26 +53,47 @@ export function applyOverrides(
   const failures: OverrideFailure[] = [];
   for (const set of sets) {
     for (const [i, override] of (set.spec.overrides ?? []).entries()) {
+      const title = `${set.kind} ${set.metadata.name}, override ${override.name ?? i}`;
+      const onSkipped: OnSkipped = (reason) => failures.push({ set, message: `${title}: ${reason}`, isSkipped: true });
       try {
-        result = applyOverride(result, override);
+        result = applyOverride(result, override, onSkipped);
       } catch (error) {
-        const reason =
-          (error instanceof ApiError && error.status.details?.causes?.[0]?.message) || errorMessageOf(error);
-        const message = `${set.kind} ${set.metadata.name}, override ${override.name ?? i}: ${reason}`;
-        failures.push({ set, message, isSkipped: message.endsWith(': missing path') });
+        failures.push({ set, message: `${title}: ${reasonOf(error)}`, isSkipped: false });
       }
     }
   }
   return { ...result, failures };
 }
 
-function applyOverride({ object, values }: Overridden, override: Override): Overridden {
+type OnSkipped = (reason: string) => void;
+
+const reasonOf = (error: unknown): string =>
+  (error instanceof ApiError && error.status.details?.causes?.[0]?.message) || errorMessageOf(error);
+
+/** Applies a JSON patch without those `remove` operations whose path is missing. All other operations must apply. */
+function applyOperations(target: unknown, patch: unknown, onSkipped: OnSkipped): unknown {
+  if (!Array.isArray(patch)) return applyJsonPatch(target, patch);
+  const kept: unknown[] = [];
+  for (const operation of patch as readonly unknown[]) {
+    try {
+      if (isRecord(operation) && operation['op'] === 'remove') applyJsonPatch(target, [...kept, operation]);
+      kept.push(operation);
+    } catch (error) {
+      if (!reasonOf(error).includes('remove operation does not apply')) throw error;
+      onSkipped(reasonOf(error));
+    }
+  }
+  return applyJsonPatch(target, kept);
+}
+
+function applyOverride({ object, values }: Overridden, override: Override, onSkipped: OnSkipped): Overridden {
   const [patch] = parseYaml(override.value);
   if (patch === undefined || patch === null) return { object, values };
   const isJsonPatch = override.type.endsWith('JSONPatch');
   if (!isJsonPatch && !isRecord(patch)) throw new Error('the value must be a mapping');
   if (override.type === 'Helm' && !override.overrideChart) return { object, values: mergeValues(values, patch) };
-  const change = (target: unknown): unknown => (isJsonPatch ? applyJsonPatch : applyMergePatch)(target, patch);
+  const change = (target: unknown): unknown =>
+    isJsonPatch ? applyOperations(target, patch, onSkipped) : applyMergePatch(target, patch);
   const next = (override.fieldPath ? changeField(object, override, change) : change(object)) as KubeObject;
   if (!isRecord(next) || !isRecord(next.metadata) || !deepEqual(toFeed(next), toFeed(object)))
     throw new Error('apiVersion, kind, namespace and name cannot be overridden');

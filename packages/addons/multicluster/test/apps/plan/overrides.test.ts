@@ -142,7 +142,7 @@ t.test('applyOverrides leaves the template unchanged if an override fails, and r
 });
 
 t.test(
-  'applyOverrides skips a JSON patch that refers to a missing path, and still applies the next override',
+  'applyOverrides skips the removal of a missing path, and still applies the next override',
   async (t) => {
     const { object, failures } = apply(
       configMap({}),
@@ -153,3 +153,13 @@ t.test(
     t.match(failures, [{ isSkipped: true, message: /^Globalization small, override drop: .*missing path$/ }]);
   },
 );
+
+t.test('applyOverrides skips no operation of a JSON patch other than a remove', async (t) => {
+  const patched = (value: string) => apply(configMap({}), { type: 'JSONPatch', value });
+  const remove = '{op: remove, path: /no/such}';
+  t.strictSame(patched(`[${remove}, {op: add, path: /data/a, value: x}]`).object, configMap({ a: 'x' }));
+  for (const op of ['add', 'replace', 'move', 'copy']) {
+    const { failures } = patched(`[{op: ${op}, from: /data, path: /no/such, value: x}, ${remove}]`);
+    t.match(failures, [{ isSkipped: false, message: /missing path$/ }], op);
+  }
+});
