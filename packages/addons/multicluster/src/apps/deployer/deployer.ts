@@ -8,10 +8,12 @@ import { apiVersionOf, secrets, validatingAdmissionPolicies } from '@flotilla/ap
 import { type ApiClient, discoverResources, nameKey, nameOfKey, unlessNotFound } from '@flotilla/api-client';
 import { createTaskGroup, errorMessageOf, systemClock } from '@flotilla/base';
 import { toFeed, feedText } from '../kinds/feed.ts';
+import { typeFinder } from './child-objects.ts';
 import { descriptionDriver, isRemovable, managedLabel } from './descriptions.ts';
 import { digestLabel, guardRecords, labeledRecords, recordsOf, removeGuard } from './helm-records.ts';
 import { helmDriver, markKeptObjects } from './helm-releases.ts';
 import { type HelmAccess, withHelm } from './helm.ts';
+import { rejectOwnerOfClaims } from './owned-claims.ts';
 import { type DeployerContext, followReleases } from './releases.ts';
 
 export interface DeployerOptions extends Omit<DeployerContext, 'group'>, HelmAccess {
@@ -41,18 +43,21 @@ export async function runDeployer(options: DeployerOptions): Promise<void> {
  * Deletes the objects and uninstalls the Helm releases that an agent has created, without contacting the parent. Stop
  * the agent first.
  * @returns a human-readable line for each removed item
+ * @throws Error if an object owns a PersistentVolumeClaim
  */
 export async function removeDeployedWork(
   options: HelmAccess & { readonly child: ApiClient; readonly signal: AbortSignal },
 ): Promise<string[]> {
   const { child, signal } = options;
   const removed: string[] = [];
+  const findType = typeFinder(child, systemClock);
   for (const type of (await discoverResources(child, { signal })).resources) {
     if (!type.verbs.includes('list') || !type.verbs.includes('delete')) continue;
     const { items } = await child.resource(type).list({ labelSelector: managedLabel, signal });
     for (const object of items
       .map((item) => ({ ...item, apiVersion: apiVersionOf(type), kind: type.kind }))
       .filter(isRemovable)) {
+      await rejectOwnerOfClaims({ child, findType }, object, signal);
       await unlessNotFound(
         child.resource(type).delete(object.metadata, { propagationPolicy: 'Background' }, { signal }),
       );

@@ -29,6 +29,7 @@ import {
   typeFinder,
 } from './child-objects.ts';
 import { isHelmRecord } from './helm-records.ts';
+import { rejectOwnerOfClaims } from './owned-claims.ts';
 import type { DeployerContext, Driver } from './releases.ts';
 
 /**
@@ -156,6 +157,7 @@ export function descriptionDriver(context: DeployerContext): Driver<Description>
       const resource = await resourceOf(feed);
       const live = resource && (await unlessNotFound(resource.get(feed, { signal })));
       if (!live || !isRemovable(live)) return;
+      await rejectOwnerOfClaims({ child, findType }, live, signal);
       await unlessNotFound(
         resource.delete(
           feed,

@@ -14,6 +14,7 @@ import {
   horizontalPodAutoscalers,
   jobs,
   nodes,
+  persistentVolumeClaims,
   persistentVolumes,
   pods,
   secrets,
@@ -305,6 +306,30 @@ t.test(
     );
   },
 );
+
+t.test('the agent refuses to delete an object whose claims would be garbage-collected with it', async (t) => {
+  const { deploy, child, get, clock, access } = start(t);
+  const ownedBy = ({ apiVersion, kind, metadata: { name, uid = '' } }: KubeObject) => ({
+    ...web,
+    ownerReferences: [{ apiVersion, kind, name, uid }],
+  });
+  await deploy(configMap({}));
+  const metadata = ownedBy(await child.resource(configMaps).get(web));
+  const between = await child.resource(secrets).create({ apiVersion: 'v1', kind: 'Secret', metadata });
+  await child.resource(persistentVolumeClaims).create({
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+    metadata: ownedBy(between),
+    spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+  });
+  const refusal = /would also delete the PersistentVolumeClaim shop\/web/;
+  t.match((await deploy(configMap({}), { withdrawn: true }))?.reason, refusal);
+  await t.rejects(removeDeployedWork({ ...access, signal: new AbortController().signal }), refusal);
+  t.ok(await get(configMaps));
+  await child.resource(persistentVolumeClaims).delete(web);
+  await clock.advance(20_000);
+  t.equal(await get(configMaps), undefined);
+});
 
 const node = (name: string, allocatable: object = {}, spec = {}) =>
   ({
