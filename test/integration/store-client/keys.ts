@@ -225,9 +225,19 @@ export async function testKeys(t: Test, store: Members): Promise<void> {
     t.ok(logged.includes('no member of the store is serving'));
   });
 
+  await t.test('a view without onInvalid fails on a value that it cannot parse', async (t) => {
+    const keys = client.json('strict-view/');
+    const view = await keys.view();
+    const invalid = { code: 'ETCD_INVALID_VALUE' };
+    await Promise.all([t.rejects(collect(view), invalid), client.put('strict-view/a', '{')]);
+    t.throws(() => view.current, invalid);
+    await t.rejects(keys.view(), invalid);
+    await client.delete('strict-view/a');
+  });
+
   await t.test('a view sets an invalid value aside, and closing the client ends all that it has opened', async (t) => {
     const other = await store.connect(t);
-    const view = await other.json('view/').view();
+    const view = await other.json('view/').view('', { onInvalid: () => undefined });
     const loops = [collect(view), collect(await other.watch('view/')), collect(other.observe('closing'))];
     await client.put('view/a', '{');
     await until(() => view.invalid.has('a'));

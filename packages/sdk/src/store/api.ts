@@ -96,7 +96,7 @@ export interface Keys<T> {
   /** Resolves when the watch is established, so that it will deliver every later change under `prefix`. */
   watch(prefix?: string, options?: KeyWatchOptions): Promise<KeyWatch<T>>;
   /** Resolves when the view has loaded the keys under `prefix`. Aborting the signal closes the view. */
-  view(prefix?: string, options?: Cancelable): Promise<View<T>>;
+  view(prefix?: string, options?: Skipping & Cancelable): Promise<View<T>>;
   /** Returns the keys under `prefix`, with UTF-8 strings as values. */
   text(prefix?: string): Keys<string>;
   /** Returns the keys under `prefix`, with bytes as values. */
@@ -142,7 +142,7 @@ export interface View<T> extends AsyncIterable<ReadonlyMap<string, T>> {
    * @throws StoreError if the view is closed, or has failed for good, such as with `ETCD_PERMISSION_DENIED`
    */
   readonly current: ReadonlyMap<string, T>;
-  /** The keys that are missing from `current` because their values could not be parsed. */
+  /** The keys that are missing from `current` because `onInvalid` has skipped their values. */
   readonly invalid: ReadonlyMap<string, StoreError>;
   readonly revision: number;
   /** True while the view is cut off from the store. The iteration also yields when this changes. */

@@ -1,13 +1,17 @@
 /** Implements `Keys.view`. Each update is applied synchronously, so a reader never sees part of a transaction. */
-import type { Cancelable, StoreError, View } from './api.ts';
+import type { Cancelable, Skipping, StoreError, View } from './api.ts';
 import { onAbort, throwIfStopped } from './connection.ts';
 import { checkOptions, isStoreError, storeError } from './errors.ts';
 import { type Update, follow } from './follow.ts';
 import { type Keyspace, absoluteKey, relativeKey, toEntry } from './keyspace.ts';
 
-export async function openView<T>(space: Keyspace<T>, prefix: string, options: Cancelable): Promise<View<T>> {
-  checkOptions(options, ['signal']);
-  const { signal } = options;
+export async function openView<T>(
+  space: Keyspace<T>,
+  prefix: string,
+  options: Skipping & Cancelable,
+): Promise<View<T>> {
+  checkOptions(options, ['onInvalid', 'signal']);
+  const { signal, onInvalid } = options;
   const stop = new AbortController();
   const { connectivity } = space.connection;
   const updates = follow(space.connection, { prefix: absoluteKey(space, prefix), signal: stop.signal, onInterrupted });
@@ -22,12 +26,22 @@ export async function openView<T>(space: Keyspace<T>, prefix: string, options: C
   let updated = expectUpdate();
 
   function apply(update: Update): void {
+    // All values are parsed first, so that a failure leaves no part of the update behind.
+    const changes = update.events.map(({ type, kv }) => {
+      const errors: StoreError[] = [];
+      const skip = (error: StoreError, key: string): void => {
+        if (!onInvalid) throw error;
+        onInvalid(error, key);
+        errors.push(error);
+      };
+      const entry = type === 'put' && toEntry(space, kv, { onInvalid: skip });
+      return { key: relativeKey(space, kv), entry, error: errors[0] };
+    });
     if (update.isSnapshot) for (const map of [values, invalid]) map.clear();
-    for (const { type, kv } of update.events) {
-      const key = relativeKey(space, kv);
+    for (const { key, entry, error } of changes) {
       for (const map of [values, invalid]) map.delete(key);
-      const entry = type === 'put' && toEntry(space, kv, { onInvalid: (error) => invalid.set(key, error) });
       if (entry) values.set(key, entry.value);
+      if (error) invalid.set(key, error);
     }
     revision = update.revision;
     isFollowing = true;
