@@ -128,6 +128,7 @@ t.test('a test cluster makes things go wrong', async (t) => {
       name: 'greedy',
       kind: configMaps,
       namespaces: scopes.map(({ name }) => name),
+      leaseNamespace: scopes[0]?.name,
       logger,
       async reconcile({ metadata: { namespace } }, { client }) {
         await client
@@ -147,6 +148,7 @@ t.test('a test cluster makes things go wrong', async (t) => {
       name: 'tenants',
       kind: secrets,
       namespaces: [kept.name, deleted.name],
+      leaseNamespace: kept.name,
       leaseTtlSeconds: 2,
       logger,
       reconcile: async ({ metadata }: Client.Secret) => void seen.add(metadata.name ?? ''),

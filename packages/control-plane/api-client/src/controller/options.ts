@@ -10,7 +10,7 @@ import { certificateLifetimeMinMs, defaultWebhookPort } from '../webhooks/names.
 import { podEndpointPort } from './endpoints.ts';
 import type { ReconcilerOptions } from './reconciler.ts';
 import type { ControllerOptions, SetupOptions } from './run-controller.ts';
-import { selectedKinds, watchedNamespaces } from './triggers.ts';
+import { selectedKinds } from './triggers.ts';
 
 /** The options of a controller with `kind` and `reconcile`. */
 export type ControllerDefinition<
@@ -32,8 +32,8 @@ export function defineController<T extends KubeObject, Watched extends readonly 
   return options;
 }
 
-export function leaseNamespaceOf(options: Pick<ControllerDefinition, 'leaseNamespace' | 'namespace' | 'namespaces'>) {
-  return options.leaseNamespace || watchedNamespaces(options)?.[0] || defaultLeaseNamespace;
+export function leaseNamespaceOf(options: Pick<ControllerDefinition, 'leaseNamespace' | 'namespace'>) {
+  return options.leaseNamespace || options.namespace || defaultLeaseNamespace;
 }
 
 const objectName = /^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$/;
@@ -161,13 +161,18 @@ function findIndexProblems<T extends KubeObject>(options: ControllerDefinition<T
   );
 }
 
-function findNamespaceProblems({ namespace, namespaces }: Pick<ControllerDefinition, 'namespace' | 'namespaces'>) {
+function findNamespaceProblems(options: Pick<ControllerDefinition, 'leaseNamespace' | 'namespace' | 'namespaces'>) {
+  const { leaseNamespace, namespace, namespaces } = options;
   if (namespace !== undefined && typeof namespace !== 'string')
     return ['namespace: expected one name; for a list, use "namespaces"'];
   if (namespaces === undefined) return [];
   return [
     ...unless(namespace === undefined, 'set "namespace" or "namespaces", but not both'),
     ...unless(namespaces.length > 0, 'namespaces: the list is empty; to watch all namespaces, leave the option out'),
+    ...unless(
+      Boolean(leaseNamespace),
+      'namespaces: also set "leaseNamespace", so that old and new replicas share one Lease when the list changes',
+    ),
     ...namespaces.flatMap((name) =>
       unless(
         typeof name === 'string' && dnsLabelProblems(name).length === 0,

@@ -39,7 +39,7 @@ export interface ControllerOptions extends Pick<LeaderElectorOptions, 'replicati
   readonly name: string;
   /**
    * The namespace of the Lease, and of the operator's manifests. All replicas must agree on it. Default: `namespace`,
-   * the first of `namespaces`, or else `kube-system`.
+   * or else `kube-system`. It is required with `namespaces`.
    */
   readonly leaseNamespace?: string | undefined;
   /**

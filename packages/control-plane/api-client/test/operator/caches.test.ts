@@ -106,6 +106,7 @@ t.test('a list of namespaces is watched one by one, and has one cache with its i
   const seen = new Map<string, unknown>();
   await start({
     namespaces: ['a', 'b'],
+    leaseNamespace: 'a',
     indexes: {
       color: (object) => [(object as ReturnType<typeof map> & { data: { color: string } }).data.color.trim()],
     },
@@ -131,7 +132,7 @@ for (const state of ['absent', 'terminating'] as const) {
     server.intercept = ({ ref }) => {
       if (ref.namespace === 'b' && !hasRole) throw forbidden();
     };
-    const options = { namespaces: ['a', 'b'], owns: [secrets], cacheSyncTimeoutMs: 20_000 };
+    const options = { namespaces: ['a', 'b'], leaseNamespace: 'a', owns: [secrets], cacheSyncTimeoutMs: 20_000 };
     const [leader, standby] = [await start(options), await start(options)];
     await clock.advance(60_000);
     t.same([...leader.reconciled], ['a/one']);
@@ -160,7 +161,7 @@ for (const [title, isDenied] of [
     server.intercept = ({ ref }) => {
       if (ref.namespace === 'b' || (isDenied && ref.resource === 'namespaces')) throw forbidden();
     };
-    const { lines, isReady } = await start({ namespaces: ['a', 'b'] });
+    const { lines, isReady } = await start({ namespaces: ['a', 'b'], leaseNamespace: 'a' });
     await clock.advance(5000);
     const { reason } = lines.find(({ message }) => message === 'giving up the leadership') ?? {};
     t.match(reason, 'failed to list configmaps');
@@ -174,6 +175,7 @@ t.test('runController names each option that is unknown or malformed', async (t)
     [{ worker: 2 }, /^worker: there is no such option/],
     [{ namespace: ['a'] }, /use "namespaces"/],
     [{ namespaces: 'a' }, /namespaces: expected an array/],
+    [{ namespaces: ['a', 'b'] }, /also set "leaseNamespace"/],
     [{ namespaces: [] }, /the list is empty/],
     [{ namespaces: ['a', ''] }, /"" is not the name/],
     [{ namespaces: ['a'], namespace: 'a' }, /not both/],

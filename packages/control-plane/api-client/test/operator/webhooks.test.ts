@@ -139,7 +139,8 @@ t.test('the roles of an operator have only what its kinds need', (t) => {
       .flatMap(({ metadata, rules }) =>
         rules.map((rule) => `${metadata.namespace ?? '*'} ${Object.values(rule).slice(1).join(' ')}`),
       );
-  t.strictSame(rulesOf({ namespaces: ['a', 'b'], permissions: [{ kind: nodes, verbs: ['get'] }] }), [
+  const scope = { namespaces: ['a', 'b'], leaseNamespace: 'a' };
+  t.strictSame(rulesOf({ ...scope, permissions: [{ kind: nodes, verbs: ['get'] }] }), [
     '* nodes get',
     '* namespaces b get',
     'a configmaps get,list,watch',
