@@ -78,3 +78,8 @@ t.test(
     t.strictSame(judgeExternalIps(service, rules).served, [floating]);
   },
 );
+
+t.test('a malformed value of loadBalancers turns load balancers off, as none does', async (t) => {
+  for (const [loadBalancers, isOff] of Object.entries({ none: true, None: true, cluster: false, all: false }))
+    t.equal(parseAddressSettings({ data: { loadBalancers } }).areLoadBalancersOff, isOff, loadBalancers);
+});

@@ -38,7 +38,10 @@ export const publicAddressesMax = 16;
 export interface AddressSettings {
   readonly loadBalancers: readonly string[];
   readonly nodePorts: readonly string[];
-  /** True for `loadBalancers: none`, which leaves all LoadBalancers to another controller, such as MetalLB. */
+  /**
+   * True for `loadBalancers: none`, which leaves all LoadBalancers to another controller, such as MetalLB. It is also
+   * true for a malformed value, which may be a misspelt `none`.
+   */
   readonly areLoadBalancersOff: boolean;
   /** One error message for each unknown key and each malformed value. A malformed value selects no addresses. */
   readonly problems: readonly string[];
@@ -51,20 +54,20 @@ export interface AddressSettings {
 export function parseAddressSettings(configMap: Pick<ConfigMap, 'data'> | undefined): AddressSettings {
   const { loadBalancers = 'cluster', nodePorts = 'cluster', ...others } = configMap?.data ?? {};
   const problems = Object.keys(others).map((key) => `the key "${key}" is neither loadBalancers nor nodePorts`);
-  const parse = (key: string, text: string): readonly string[] => {
+  const parse = (key: string, text: string): readonly string[] | undefined => {
     if (text.trim() === 'cluster') return [];
     if (text.trim() === 'all') return ['0.0.0.0/0'];
     const cidrs = text.match(/[^\s,]+/gu) ?? [];
     if (cidrs.length > 0 && cidrs.every((cidr) => parseIpv4Range(cidr))) return cidrs;
     const words = key === 'loadBalancers' ? '"cluster", "all", "none"' : '"cluster", "all"';
     problems.push(`${key} must be ${words}, or IPv4 CIDRs such as "192.0.2.0/24, 198.51.100.7/32"`);
-    return [];
+    return undefined;
   };
-  const areLoadBalancersOff = loadBalancers.trim() === 'none';
+  const balancerRanges = loadBalancers.trim() === 'none' ? undefined : parse('loadBalancers', loadBalancers);
   return {
-    loadBalancers: areLoadBalancersOff ? [] : parse('loadBalancers', loadBalancers),
-    nodePorts: parse('nodePorts', nodePorts),
-    areLoadBalancersOff,
+    loadBalancers: balancerRanges ?? [],
+    nodePorts: parse('nodePorts', nodePorts) ?? [],
+    areLoadBalancersOff: balancerRanges === undefined,
     problems,
   };
 }
