@@ -170,8 +170,8 @@ export async function testCapacity(t: Test, cluster: Cluster): Promise<void> {
   await t.test(
     'the API server rejects a VerticalPodAutoscaler with unsupported fields, inconsistent bounds or a changed target',
     async (t) => {
-      const updatePolicy = { evictionRequirements: [] };
-      await t.rejects(apply(cluster, autoscaler('more', { updatePolicy })), /unknown field .*evictionRequirements/);
+      const updatePolicy = { evictionRequirements: [{ resources: ['cpu'] }] };
+      await t.rejects(apply(cluster, autoscaler('more', { updatePolicy })), /evictionRequirements is not supported/);
       t.match(await change('web', policy({ minAllowed: { cpu: 2 }, maxAllowed: { cpu: '1' } })), 'must not exceed');
       t.match(await change('web', { targetRef: { name: 'other' } }), 'create another');
     },

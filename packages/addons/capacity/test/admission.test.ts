@@ -177,8 +177,12 @@ t.test(
       [{ targetRef, updatePolicy: { updateMode: 'Always' } }, 'spec.updatePolicy.updateMode: Unsupported value'],
       [{ targetRef, updatePolicy: { minReplicas: 0 } }, 'spec.updatePolicy.minReplicas: Invalid value'],
       [
-        { targetRef, updatePolicy: { evictionRequirements: [] } },
-        'unknown field "spec.updatePolicy.evictionRequirements"',
+        { targetRef, updatePolicy: { evictAfterOOMSeconds: 1 } },
+        'unknown field "spec.updatePolicy.evictAfterOOMSeconds"',
+      ],
+      [
+        { targetRef, updatePolicy: { evictionRequirements: [{ resources: ['cpu'] }] } },
+        'evictionRequirements is not supported',
       ],
       [{ targetRef, recommenders: [{}] }, 'spec.recommenders[0].name: Required value'],
       [{ targetRef, recommenders: [{ name: 'a' }, { name: 'b' }] }, 'spec.recommenders: Too many'],

@@ -49,6 +49,18 @@ const containerPolicy = {
   ),
 };
 
+/**
+ * This unsupported field is declared so that it can be rejected. A client without strict field validation, such as
+ * Helm, would otherwise have it pruned, and pods would be evicted in spite of it.
+ */
+const evictionRequirements = {
+  ...listOf(objectOf({ resources: listOf(text, 10), changeRequirement: text }), 10),
+  ...rules({
+    rule: 'size(self) == 0',
+    message: 'evictionRequirements is not supported: remove it, and set updateMode to Initial to prevent evictions',
+  }),
+};
+
 const spec = objectOf(
   {
     targetRef: {
@@ -59,7 +71,11 @@ const spec = objectOf(
           'the target cannot be changed, because the usage history belongs to the old target: create another VerticalPodAutoscaler',
       }),
     },
-    updatePolicy: objectOf({ updateMode: oneOf(...updateModes), minReplicas: { type: 'integer', minimum: 1 } }),
+    updatePolicy: objectOf({
+      updateMode: oneOf(...updateModes),
+      minReplicas: { type: 'integer', minimum: 1 },
+      evictionRequirements,
+    }),
     resourcePolicy: objectOf({
       containerPolicies: {
         ...listOf(containerPolicy, maxContainers),
