@@ -1,5 +1,5 @@
 /** Tests which parts a kubelet's flags start, what each part is told, and the order in which the parts are closed. */
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { networkReport } from '@flotilla/api';
 import { daemonOomScore } from '@flotilla/linux';
 import { describeFailure, onLinux } from '@flotilla/base/test/support/bench';
@@ -38,7 +38,7 @@ async function createKubelet(more: object = {}) {
     r.calls.clear();
     return r.start(kubelet, `${line} --tls-cert-file=crt --tls-private-key-file=key --client-ca-file=ca`);
   };
-  return { ...r, run };
+  return { ...r, run, kubelet };
 }
 
 void t.test("a kubelet's flags reach its server, volumes, DNS settings and Lease", async (t) => {
@@ -140,6 +140,16 @@ void t.test(
     }
   },
 );
+
+void t.test('a kubelet rejects a shutdownGracePeriod in its config file that would have no effect', async (t) => {
+  const { kubelet } = await createKubelet();
+  const fields = { apiVersion: 'kubelet.config.k8s.io/v1beta1', kind: 'KubeletConfiguration' };
+  const config = join(t.testdir({ config: JSON.stringify({ ...fields, shutdownGracePeriod: '30s' }) }), 'config');
+  await t.rejects(async () => kubelet.configFlags?.({ config } as never, {} as never), {
+    code: 'CONFIG_INVALID',
+    message: /add --stop-pods-on-exit/,
+  });
+});
 
 void t.test('a kubelet closes every part that it has started, also after a failed start', async (t) => {
   for (const [fakes, outcome, expected] of [

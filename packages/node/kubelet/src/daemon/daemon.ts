@@ -77,10 +77,16 @@ export interface NodeReporter {
 
 export const createKubeletDaemon = (host: KubeletHost): Daemon<typeof table> => ({
   flags: table,
-  async configFlags({ config }, { logger }) {
+  async configFlags({ config, 'stop-pods-on-exit': stopsPods }, { logger }) {
     if (config === undefined) return [];
     const { defaultNodeIpFlags, readKubeletConfig } = await import('./config-file.ts');
     const { flags, unsupported } = readKubeletConfig(config);
+    // The field does not imply the flag, because a mere restart of the kubelet would then stop all pods.
+    if (!stopsPods && flags.some((flag) => /^--shutdown-grace-period=.*[1-9]/.test(flag))) {
+      const problem = "shutdownGracePeriod has no effect, because this kubelet does not notice the machine's shutdown";
+      const remedy = 'add --stop-pods-on-exit to stop the pods whenever the kubelet exits, or remove the field';
+      throw new OperatingError('CONFIG_INVALID', `--config ${config}: ${problem}: ${remedy}`);
+    }
     if (unsupported.length > 0)
       logger().warn('ignoring unsupported fields of --config', { fields: unsupported.join() });
     return [...(await defaultNodeIpFlags()), ...flags];
