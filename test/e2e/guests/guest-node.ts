@@ -61,6 +61,7 @@ export async function startGuestNode(t: Teardown, guest: Guest, { flags, user }:
     'root-dir': join(directory, 'kubelet'),
     'image-dir': join(directory, 'images'),
     'cni-conf-dir': '',
+    'policies-loaded-file': '',
     'tls-cert-file': serving.certificate,
     'tls-private-key-file': serving.key,
     'node-lease-duration-seconds': 300,

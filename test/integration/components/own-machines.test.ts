@@ -114,6 +114,7 @@ async function openMachines(t: Test) {
       'node-ip': `${addresses[name]},2001:db8:${addresses[name].slice(0, 3)}::${name[1]}`,
       'pod-cidr': `10.244.${name[1]}.0/24,fd00:10:244:${name[1]}::/64`,
       'cni-conf-dir': join(directory, `cni-${name}`),
+      'policies-loaded-file': '',
       'root-dir': join(directory, name),
       'image-dir': join(directory, 'images'),
       'eviction-hard': 'memory.available<1',

@@ -108,7 +108,7 @@ export const kubeletOptions = {
   'policies-loaded-file': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'Start pods with their own network only once the proxy has created this file (default: do not wait)',
+    help: 'Start pods with their own network only once the proxy has created this file; if empty, do not wait (default: /run/flotilla-policies/NODE if the sandbox routes pods without CNI plugins, otherwise empty)',
   },
   'volume-directory': {
     kind: 'string',

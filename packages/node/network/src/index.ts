@@ -22,6 +22,6 @@ export { startConnectProxy } from './connect-proxy.ts';
 export { startBalancer } from './balancer.ts';
 export { type Forwarder, startForwarder } from './forwarder.ts';
 export type { ListenAddress } from './listen.ts';
-export { type PolicyReport } from './policy-report.ts';
+export { type PolicyReport, defaultPolicyReportFile } from './policy-report.ts';
 export { withSuspects } from './suspects.ts';
 export { startNetworkReport } from './network-report.ts';

@@ -13,3 +13,8 @@ export interface PolicyReport {
     readonly podSelector?: LabelSelector | undefined;
   }[];
 }
+
+/** Returns the file that a proxy and a kubelet use unless their flags name one. Only root has such a file. */
+export function defaultPolicyReportFile(nodeName: string): string | undefined {
+  return process.getuid?.() === 0 ? `/run/flotilla-policies/${nodeName}` : undefined;
+}

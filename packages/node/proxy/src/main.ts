@@ -2,8 +2,8 @@
 import { hostname } from 'node:os';
 import { networkReport } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { type OptionTable, endAfter, endAll } from '@flotilla/base';
-import { type PolicyReport, startNetworkReport, withSuspects } from '@flotilla/network';
+import { type OptionTable, endAfter, endAll, errorMessageOf } from '@flotilla/base';
+import { type PolicyReport, defaultPolicyReportFile, startNetworkReport, withSuspects } from '@flotilla/network';
 import { identifyChild, writeJson } from '@flotilla/linux';
 import { type ProxyOptions, startProxy } from './proxy.ts';
 import { kubeProxyPorts, serveStatusPorts } from './status-ports.ts';
@@ -38,6 +38,17 @@ export const daemon: Daemon<typeof table> = {
       fieldManager: 'kube-proxy',
       metrics,
     };
+    const givenFile = flags['policies-loaded-file'];
+    const reportFile = givenFile ?? (flags['cluster-only'] ? undefined : defaultPolicyReportFile(nodeName));
+    const onPoliciesLoaded = (unenforced: Unenforced): void => {
+      try {
+        writePolicyReport(reportFile, flags['allow-unenforced-network-policies'] ? undefined : unenforced);
+      } catch (error) {
+        if (givenFile !== undefined) throw error;
+        // The default file may be unwritable, as in a container. A kubelet that needs it then starts no pods.
+        log.warn('failed to report the NetworkPolicies to the kubelet', { reason: errorMessageOf(error) });
+      }
+    };
     /** @param nodeClient has the kubeconfig's own user, because only a node may annotate its Node */
     const start = (client: ApiClient, nodeClient: ApiClient) =>
       withSuspects({ ...probing, client }, async (suspects) => {
@@ -64,11 +75,7 @@ export const daemon: Daemon<typeof table> = {
           localDns: flags['local-dns'],
           suspects,
           onRulesProblem: report?.set,
-          onPoliciesLoaded: (unenforced) =>
-            writePolicyReport(
-              flags['policies-loaded-file'],
-              flags['allow-unenforced-network-policies'] ? undefined : unenforced,
-            ),
+          onPoliciesLoaded,
           metrics,
           logger: log,
         }).catch((error: unknown) => endAfter(error, [() => report?.close()]));
@@ -93,7 +100,7 @@ export const main = daemonMain('proxy', daemon);
 type Unenforced = Parameters<NonNullable<ProxyOptions['onPoliciesLoaded']>>[0];
 
 function writePolicyReport(file: string | undefined, unenforced: Unenforced): void {
-  if (file === undefined) return;
+  if (file === undefined || file === '') return;
   const policies = (unenforced?.policies ?? []).map(({ metadata: { namespace, name }, spec: { podSelector } }) => ({
     namespace,
     name,

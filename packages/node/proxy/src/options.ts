@@ -46,12 +46,12 @@ export const proxyOptions = {
   'policies-loaded-file': {
     kind: 'string',
     placeholder: 'FILE',
-    help: 'Create this file once the NetworkPolicies are loaded, for the kubelet to wait for (default: none)',
+    help: 'Create this file once the NetworkPolicies are loaded, for the kubelet to wait for (default for root: /run/flotilla-policies/NODE)',
   },
   'allow-unenforced-network-policies': {
     kind: 'boolean',
     default: false,
-    help: "With --policies-loaded-file: let pods start even if their NetworkPolicies can't be enforced",
+    help: "Let pods start even if their NetworkPolicies can't be enforced",
   },
   'cluster-only': {
     kind: 'boolean',

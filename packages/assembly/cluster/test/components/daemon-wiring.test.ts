@@ -132,16 +132,18 @@ void t.test('a DNS server excludes its own address from the upstream servers onl
 void t.test('a proxy honors its flags, and reports problems on its Node only in nftables mode', async (t) => {
   const { fakes, withSuspects, starts, opens, start, options, invoke, closed } = createBench();
   const own = { withSuspects, hostname: () => 'Host', startNetworkReport: opens('report', { set: 'set' }) };
+  const directory = createDirectory(t);
   const run = async (line: string, startProxy: unknown = starts('proxy', { synced: Promise.resolve() })) => {
     const { daemon: proxy } = await importWithFakes('../../../node/proxy/dist/main.js', {
       ...fakes,
       ...own,
       startProxy,
+      defaultPolicyReportFile: (node: string) => `${directory}/${node}`,
     });
     await (await start(proxy, line)).close();
     invoke('proxy', 'onPoliciesLoaded');
   };
-  const marker = `${createDirectory(t)}/a/b/loaded`;
+  const marker = `${directory}/a/b/loaded`;
   const furtherAddresses = { externalAddresses: ['e'], virtualAddress: 'v' };
   for (const [line, expected] of [
     ['', { nodeName: 'host', mode: 'auto', furtherAddresses: undefined, onRulesProblem: undefined }],
@@ -160,6 +162,7 @@ void t.test('a proxy honors its flags, and reports problems on its Node only in 
   hasFields(t, options('report'), { nodeName: 'n', annotation: networkReport.proxy });
   const { writer, policies } = JSON.parse(readFileSync(marker, 'utf8')) as PolicyReport;
   t.strictSame([writer.pid, policies], [process.pid, []]);
+  t.equal(readFileSync(`${directory}/host`, 'utf8'), readFileSync(marker, 'utf8'), 'the default file has the report');
   t.strictSame(closed.splice(0).slice(-2), ['proxy', 'report']);
   await t.rejects(run('--proxy-mode=nftables', refuse), /refused/);
   t.strictSame(closed, ['report']);

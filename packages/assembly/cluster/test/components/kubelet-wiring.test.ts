@@ -102,6 +102,21 @@ void t.test("a kubelet's flags reach its server, volumes, DNS settings and Lease
   );
 });
 
+void t.test("by default, pods wait for their NetworkPolicies only on the sandbox's own network", async (t) => {
+  for (const [linkMaker, line, policiesLoadedFile] of [
+    ['sandbox', '--runtime=sandbox', 'report of host'],
+    ['sandbox', '--runtime=sandbox --policies-loaded-file=', undefined],
+    ['plugins', '--runtime=sandbox', undefined],
+  ] as const) {
+    const { run, options } = await createKubelet({
+      chooseNetwork: () => ({ routes: { linkMaker } }),
+      defaultPolicyReportFile: (node: string) => `report of ${node}`,
+    });
+    await run(line);
+    hasFields(t, options('kubelet'), { policiesLoadedFile });
+  }
+});
+
 void t.test('a kubelet either stops its pods before it closes, or records how to find them again', async (t) => {
   const { run, calls } = await createKubelet();
   for (const [line, stops] of [

@@ -32,7 +32,8 @@ export function createPolicyGate(file: string | undefined, clock: Clock) {
       const report = readJson(file, isCurrent);
       if (report) return checkEnforced(pod, report);
       if (clock.monotonicMs() > deadlineMs) {
-        const message = "the node's proxy has not loaded the NetworkPolicies yet; if this lasts, read the agent's log";
+        const message =
+          "the node's proxy has not loaded the NetworkPolicies yet; if this lasts, read the agent's log, or on a node without an agent, run flotilla proxy as root with the kubelet's node name";
         throw new OperatingError('POLICIES_NOT_LOADED', message);
       }
       await sleep(clock, pollMs, signal);

@@ -33,7 +33,13 @@ import { kubeletOptions } from '../options.ts';
 import { parseReserved } from '../node/allocatable.ts';
 import { shutdownPeriods } from '../shutdown/node-shutdown.ts';
 import { daemonOomScore, setOwnOomScore } from '@flotilla/linux';
-import { type NetworkChoice, chooseNetwork, startNetworkReport, writeCniConfig } from '@flotilla/network';
+import {
+  type NetworkChoice,
+  chooseNetwork,
+  defaultPolicyReportFile,
+  startNetworkReport,
+  writeCniConfig,
+} from '@flotilla/network';
 import { readRegistrySettings } from '@flotilla/oci';
 import {
   type Daemon,
@@ -252,7 +258,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
     staticPodPath: flags['pod-manifest-path'],
     imageFallback: flags['image-fallback'],
     seccompDefault: flags['seccomp-default'],
-    policiesLoadedFile: flags['policies-loaded-file'],
+    policiesLoadedFile: choosePolicyReportFile(flags, choice),
     guardedCniDirectory: flags['own-pod-network'] && flags.runtime === 'containerd' ? flags['cni-conf-dir'] : undefined,
     projectPathsFile: flags['project-paths-file'],
     imageServers: imageServersOf(flags),
@@ -309,6 +315,13 @@ async function openHealthz(flags: KubeletFlags): Promise<(() => void) | undefine
   if (flags['healthz-port'] === 0) return undefined;
   const { serveHealthz } = await import('./healthz.ts');
   return serveHealthz(flags['healthz-bind-address'], flags['healthz-port']);
+}
+
+/** Returns the file that new pods wait for. By default, they wait only on the sandbox's own routed network. */
+function choosePolicyReportFile(flags: KubeletFlags, { network, nodeName }: RuntimeChoice): string | undefined {
+  const given = flags['policies-loaded-file'];
+  if (given !== undefined) return given === '' ? undefined : given;
+  return network.routes?.linkMaker === 'sandbox' ? defaultPolicyReportFile(nodeName) : undefined;
 }
 
 function imageServersOf({ kubeconfig, 'image-servers': serversFile }: KubeletFlags): KubeletOptions['imageServers'] {
