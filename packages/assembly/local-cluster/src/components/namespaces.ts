@@ -38,6 +38,7 @@ import { findUnreachableZone } from '../config/dns-names.ts';
 import { relayHostDns } from '../sandbox/host-dns.ts';
 import { forwardHostPort } from '../sandbox/host-ports.ts';
 import { followMachineAddress } from '../sandbox/machine-address.ts';
+import { checkRegistryOwner } from '../sandbox/registry-owner.ts';
 import { type LocalhostSpec, type SandboxSpec, SandboxUnavailableError, gatewayApiPort } from '../spec.ts';
 
 /**
@@ -89,7 +90,7 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
       endings.unshift(() => toKubelets.close());
       const toRegistries = await startConnectProxy({
         socketPath: state.registriesSocket,
-        dial: dialForPull,
+        dial: async (target, headers) => checkRegistryOwner(await dialForPull(target, headers), state.registryPort),
         onRequest: serveDockerLogin,
         logger,
       });
