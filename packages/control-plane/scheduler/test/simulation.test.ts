@@ -188,6 +188,40 @@ t.test(
   },
 );
 
+t.test('the failure simulation strands the pods that their controllers would not move', async (t) => {
+  const withClaim = (mode: string) => [
+    {
+      apiVersion: 'v1',
+      kind: 'PersistentVolumeClaim',
+      metadata: { namespace: 'default', name: 'data' },
+      spec: { accessModes: [mode] },
+    },
+    owned('p', { nodeName: 'a', volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }] }),
+  ];
+  const pinning = {
+    apiVersion: 'apps/v1',
+    kind: 'ReplicaSet',
+    metadata: { namespace: 'default', name: 'owner' },
+    spec: { selector: { matchLabels: { app: 'p' } }, template: { spec: { nodeName: 'a' } } },
+  };
+  const cases: readonly (readonly [readonly KubeObject[], RegExp])[] = [
+    [[owned('p', { nodeName: 'a' }, 'StatefulSet')], /StatefulSet's pod is replaced only/],
+    [withClaim('ReadWriteOnce'), /claim is replaced only/],
+    [withClaim('ReadWriteOncePod'), /claim is replaced only/],
+    [[pinning, owned('p', { nodeName: 'a' })], /sets nodeName/],
+    [[owned('p', { nodeName: 'a', tolerations: [{ operator: 'Exists' }] })], /without a time limit/],
+  ];
+  for (const [objects, why] of cases) {
+    const { failures = [] } = await simulated([node('a'), node('b'), ...objects], { analyses: ['failures'] });
+    const loss = failures.find(({ name }) => name === 'a');
+    t.match(loss, { moved: 0, stranded: [{ pod: 'default/p', why }] });
+  }
+  const coming = [owned('p', { nodeName: 'a' })];
+  const { failures = [] } = await simulated([node('a'), node('b')], { coming, analyses: ['failures'] });
+  const lost = failures.flatMap((failure) => failure.stranded);
+  t.match(lost, [{ why: /sets nodeName/ }]);
+});
+
 t.test(
   'in the failure simulation, a failed zone still counts for a spread constraint, so the pods from that zone stay pending',
   async (t) => {

@@ -3,10 +3,11 @@
  * zone in turn.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type Node, controllerOf } from '@flotilla/api';
+import type { Node } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { zoneLabel } from '../plugins/pod-topology-spread/constraint.ts';
 import { type SimulatedScheduler, belongsToNode, buildReplacementPod } from './simulated-scheduler.ts';
+import type { ExplainUnreplaced } from './unreplaced-pods.ts';
 
 export interface Failure {
   readonly kind: 'node' | 'zone';
@@ -23,6 +24,7 @@ export interface Failure {
 /** Simulates the failure of each zone and each node in turn. The node table is restored after each failure. */
 export async function simulateFailures(
   scheduler: SimulatedScheduler,
+  explainUnreplaced: ExplainUnreplaced,
   signal: AbortSignal,
 ): Promise<readonly Failure[]> {
   const all = [...scheduler.nodes.rows()].map((row) => scheduler.nodes.node(row));
@@ -35,7 +37,7 @@ export async function simulateFailures(
   const found: Failure[] = [];
   for (const { kind, name, lost } of domains) {
     await nextTurn(undefined, { signal });
-    found.push({ kind, name, ...lose(lost, scheduler) });
+    found.push({ kind, name, ...lose(lost, scheduler, explainUnreplaced) });
   }
   return found;
 }
@@ -49,13 +51,19 @@ function dead(node: Node): Node {
   return { ...node, spec: { ...node.spec, taints }, status: { ...node.status, allocatable: {} } };
 }
 
-function lose(lost: readonly Node[], scheduler: SimulatedScheduler): Pick<Failure, 'moved' | 'stranded'> {
+function lose(
+  lost: readonly Node[],
+  scheduler: SimulatedScheduler,
+  explainUnreplaced: ExplainUnreplaced,
+): Pick<Failure, 'moved' | 'stranded'> {
   const { nodes } = scheduler;
   const displaced = lost.flatMap(({ metadata }) => [...nodes.podsOn(nodes.rowOf(metadata.name) ?? -1)]);
   for (const node of lost) nodes.putNode(dead(node));
   for (const place of displaced) nodes.remove(place);
   const work = displaced.map(({ pod }) => pod).filter((pod) => !belongsToNode(pod));
-  const { outcomes, evictions } = scheduler.settle(work.filter((pod) => controllerOf(pod)).map(buildReplacementPod));
+  const reasons = new Map(work.map((pod) => [keyOf(pod), explainUnreplaced(pod)]));
+  const replaced = work.filter((pod) => reasons.get(keyOf(pod)) === undefined);
+  const { outcomes, evictions } = scheduler.settle(replaced.map(buildReplacementPod));
 
   for (const key of outcomes.keys()) nodes.removePod(key);
   for (const node of lost) nodes.putNode(node);
@@ -69,7 +77,7 @@ function lose(lost: readonly Node[], scheduler: SimulatedScheduler): Pick<Failur
   const stranded = affected.flatMap((pod) => {
     const result = outcomes.get(pod);
     if (result?.outcome === 'fits') return [];
-    return { pod, why: result?.outcome === 'waits' ? result.why : 'No controller replaces it.' };
+    return { pod, why: result?.outcome === 'waits' ? result.why : (reasons.get(pod) ?? 'No controller replaces it.') };
   });
   return { moved: affected.length - stranded.length, stranded };
 }

@@ -25,6 +25,7 @@ import {
   buildReplacementPod,
 } from './simulated-scheduler.ts';
 import { SimulatedVolumes } from './simulated-volumes.ts';
+import { createUnreplacedCheck } from './unreplaced-pods.ts';
 import { type NodeUsage, computeNodeUsage } from './usage.ts';
 
 /** A new pod in the simulation, and the PVCs that are created together with it. */
@@ -107,11 +108,14 @@ export async function simulate(input: SimulationInput): Promise<Simulation> {
   }
   const scheduler = new SimulatedScheduler(nodes, input, nominations);
   const placed = (pod: Pod, node: string): void => volumes.placed(pod, nodes.node(nodes.rowOf(node) ?? -1));
+  const added = change.pods.map(({ pod }) => pod);
   const answers = {
     ...placeAll(change.pods, scheduler, placed),
     usage: computeNodeUsage(nodes),
     compaction,
-    failures: analyses.includes('failures') ? await simulateFailures(scheduler, signal) : undefined,
+    failures: analyses.includes('failures')
+      ? await simulateFailures(scheduler, createUnreplacedCheck(snapshot, added), signal)
+      : undefined,
   };
   if (!change.further) return { ...answers, more: undefined };
   let more = 0;
