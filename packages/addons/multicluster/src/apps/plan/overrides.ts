@@ -65,6 +65,9 @@ export function applyOverrides(
   return { ...result, failures };
 }
 
+/** A longer patch must apply as a whole, because each `remove` is tried after all earlier operations. */
+const lenientOperationsMax = 100;
+
 type OnSkipped = (reason: string) => void;
 
 const reasonOf = (error: unknown): string =>
@@ -72,7 +75,7 @@ const reasonOf = (error: unknown): string =>
 
 /** Applies a JSON patch without those `remove` operations whose path is missing. All other operations must apply. */
 function applyOperations(target: unknown, patch: unknown, onSkipped: OnSkipped): unknown {
-  if (!Array.isArray(patch)) return applyJsonPatch(target, patch);
+  if (!Array.isArray(patch) || patch.length > lenientOperationsMax) return applyJsonPatch(target, patch);
   const kept: unknown[] = [];
   for (const operation of patch as readonly unknown[]) {
     try {

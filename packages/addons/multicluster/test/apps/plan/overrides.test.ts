@@ -141,18 +141,15 @@ t.test('applyOverrides leaves the template unchanged if an override fails, and r
   t.strictSame(apply(withSecret, ofChart('spec: {version: 2.0.0}')).failures, []);
 });
 
-t.test(
-  'applyOverrides skips the removal of a missing path, and still applies the next override',
-  async (t) => {
-    const { object, failures } = apply(
-      configMap({}),
-      { name: 'drop', type: 'JSONPatch', value: '[{"op":"remove","path":"/no/such"}]' },
-      { type: 'MergePatch', value: 'data: {a: x}' },
-    );
-    t.strictSame(object, configMap({ a: 'x' }));
-    t.match(failures, [{ isSkipped: true, message: /^Globalization small, override drop: .*missing path$/ }]);
-  },
-);
+t.test('applyOverrides skips the removal of a missing path, and still applies the next override', async (t) => {
+  const { object, failures } = apply(
+    configMap({}),
+    { name: 'drop', type: 'JSONPatch', value: '[{"op":"remove","path":"/no/such"}]' },
+    { type: 'MergePatch', value: 'data: {a: x}' },
+  );
+  t.strictSame(object, configMap({ a: 'x' }));
+  t.match(failures, [{ isSkipped: true, message: /^Globalization small, override drop: .*missing path$/ }]);
+});
 
 t.test('applyOverrides skips no operation of a JSON patch other than a remove', async (t) => {
   const patched = (value: string) => apply(configMap({}), { type: 'JSONPatch', value });
