@@ -258,7 +258,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
     staticPodPath: flags['pod-manifest-path'],
     imageFallback: flags['image-fallback'],
     seccompDefault: flags['seccomp-default'],
-    policiesLoadedFile: choosePolicyReportFile(flags, choice),
+    policiesLoadedFile: choosePolicyReportFile(flags, parts),
     guardedCniDirectory: flags['own-pod-network'] && flags.runtime === 'containerd' ? flags['cni-conf-dir'] : undefined,
     projectPathsFile: flags['project-paths-file'],
     imageServers: imageServersOf(flags),
@@ -318,10 +318,10 @@ async function openHealthz(flags: KubeletFlags): Promise<(() => void) | undefine
 }
 
 /** Returns the file that new pods wait for. By default, they wait only on the sandbox's own routed network. */
-function choosePolicyReportFile(flags: KubeletFlags, { network, nodeName }: RuntimeChoice): string | undefined {
+function choosePolicyReportFile(flags: KubeletFlags, { network, choice }: KubeletParts): string | undefined {
   const given = flags['policies-loaded-file'];
   if (given !== undefined) return given === '' ? undefined : given;
-  return network.routes?.linkMaker === 'sandbox' ? defaultPolicyReportFile(nodeName) : undefined;
+  return network.routes?.linkMaker === 'sandbox' ? defaultPolicyReportFile(choice.nodeName) : undefined;
 }
 
 function imageServersOf({ kubeconfig, 'image-servers': serversFile }: KubeletFlags): KubeletOptions['imageServers'] {
