@@ -27,7 +27,7 @@ export const streamWindowBytes = 1024 * 1024;
 const highWaterBytes = 256 * 1024;
 const lowWaterBytes = 64 * 1024;
 /** The amount of buffered output at which the sender is flushed while a stream's queued data is being sent. */
-const queuedWriteBytes = 256 * 1024;
+const queuedWriteBytes = { usual: 1024 * 1024, tightBudget: 256 * 1024 } as const;
 /**
  * The maximum size of a frame into which `sendRun` packs several gRPC messages. It is HTTP/2's default, which every
  * peer accepts.
@@ -360,7 +360,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     this.#queuedBytes -= length;
     sender.data(this.id, length);
     this.#appendQueued(length);
-    sender.flushIfLarge(queuedWriteBytes);
+    sender.flushIfLarge(sender.budget?.isTight === true ? queuedWriteBytes.tightBudget : queuedWriteBytes.usual);
     if (this.#queuedBytes === 0) this.#endQueue();
     if (this.#paused) this.connection.offerCapacity(this);
     return true;
