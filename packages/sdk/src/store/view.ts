@@ -27,16 +27,7 @@ export async function openView<T>(
 
   function apply(update: Update): void {
     // All values are parsed first, so that a failure leaves no part of the update behind.
-    const changes = update.events.map(({ type, kv }) => {
-      const errors: StoreError[] = [];
-      const skip = (error: StoreError, key: string): void => {
-        if (!onInvalid) throw error;
-        onInvalid(error, key);
-        errors.push(error);
-      };
-      const entry = type === 'put' && toEntry(space, kv, { onInvalid: skip });
-      return { key: relativeKey(space, kv), entry, error: errors[0] };
-    });
+    const changes = parseEvents(space, update, onInvalid);
     if (update.isSnapshot) for (const map of [values, invalid]) map.clear();
     for (const { key, entry, error } of changes) {
       for (const map of [values, invalid]) map.delete(key);
@@ -111,4 +102,17 @@ export async function openView<T>(
     close,
     [Symbol.asyncDispose]: close,
   };
+}
+
+function parseEvents<T>(space: Keyspace<T>, update: Update, onInvalid: Skipping['onInvalid']) {
+  return update.events.map(({ type, kv }) => {
+    const errors: StoreError[] = [];
+    const skip = (error: StoreError, key: string): void => {
+      if (!onInvalid) throw error;
+      onInvalid(error, key);
+      errors.push(error);
+    };
+    const entry = type === 'put' && toEntry(space, kv, { onInvalid: skip });
+    return { key: relativeKey(space, kv), entry, error: errors[0] };
+  });
 }

@@ -44,6 +44,16 @@ const maxAttempts = 5;
  */
 const namespaceMaxMiB = 32;
 
+/**
+ * Returns the owner reference that deletes a template together with its namespace, if the parent has that namespace.
+ * The next tenant of that name could otherwise read the template.
+ */
+async function findOwner(client: ApiClient, name: string | undefined) {
+  const namespace = name ? await unlessNotFound(client.resource(namespaces).get({ name })) : undefined;
+  const uid = namespace?.metadata.uid;
+  return name && uid ? { apiVersion: 'v1', kind: 'Namespace', name, uid } : undefined;
+}
+
 export type TemplateStore = ReturnType<typeof createTemplateStore>;
 
 export function createTemplateStore(client: ApiClient, clock: Clock) {
@@ -79,16 +89,6 @@ export function createTemplateStore(client: ApiClient, clock: Clock) {
     usage.bytes += bytes;
   };
 
-  /**
-   * Returns the owner reference that deletes a template together with its namespace, if the parent has that namespace.
-   * The next tenant of that name could otherwise read the template.
-   */
-  const findOwner = async (name: string | undefined) => {
-    const namespace = name ? await unlessNotFound(client.resource(namespaces).get({ name })) : undefined;
-    const uid = namespace?.metadata.uid;
-    return name && uid ? { apiVersion: 'v1', kind: 'Namespace', name, uid } : undefined;
-  };
-
   const write = async (
     request: WriteRequest,
     options: { readonly dryRun: boolean },
@@ -107,7 +107,9 @@ export function createTemplateStore(client: ApiClient, clock: Clock) {
     );
     const old = manifest && (builtinKinds.byType(manifest.template) ?? kind).toStored(templateIn(manifest));
     const { object } = change.settle(old, change.propose(old));
-    const owner = manifest?.metadata.ownerReferences?.length ? undefined : await findOwner(object.metadata.namespace);
+    const owner = manifest?.metadata.ownerReferences?.length
+      ? undefined
+      : await findOwner(client, object.metadata.namespace);
     if (old && !owner && storedIfUnchanged(object, old) === old) return change.view(old);
     const built = buildManifest(kind.plural, kind.fromStored(object));
     const next = owner ? { ...built, metadata: { ...built.metadata, ownerReferences: [owner] } } : built;
