@@ -15,32 +15,15 @@ import type { Socket } from 'node:net';
 import { unescape } from 'node:querystring';
 import { type Duplex, pipeline } from 'node:stream';
 import { ingressProbeHeader } from '@flotilla/api';
-import {
-  type Clock,
-  type Logger,
-  errorCodeOf,
-  joinSockets,
-  errorMessageOf,
-  limitInterimResponses,
-} from '@flotilla/base';
+import { type Clock, type Logger, joinSockets, errorMessageOf, limitInterimResponses } from '@flotilla/base';
 import { joinQueries } from '../routes/rewrite.ts';
 import type { Destination } from '../routes/table.ts';
-import { type Client, isLooping, responseHeaders, serverName } from './headers.ts';
+import { type Client, isLooping, serverName } from './headers.ts';
+import { Http1Exchange, encodeRequestHead } from './http1-exchange.ts';
 import { createHttp2Backends, usesHttp2 } from './http2-backends.ts';
-import {
-  type Forwarded,
-  type Request,
-  type Response,
-  breakOff,
-  hasBody,
-  isMalformed,
-  mayRepeat,
-  prepare,
-  sendBody,
-} from './messages.ts';
-import { type ProxyTarget, createPodAgents } from './pod-connections.ts';
+import { type Forwarded, type Request, type Response, breakOff, hasBody, isMalformed, prepare } from './messages.ts';
+import { type ProxyTarget, createPodConnections, createUpgradeAgent } from './pod-connections.ts';
 import { answerProbe } from './probe.ts';
-import { relayBody } from './relay-body.ts';
 
 export interface HttpProxy {
   serve(request: Request, response: Response): void;
@@ -80,20 +63,16 @@ export interface HttpProxyOptions {
   readonly logger: Logger;
 }
 
-/**
- * The result of one attempt to send a request to a pod. `isFinal` is true if the pod has received a request that is
- * unsafe to retry, so no other pod may be tried.
- */
-type Attempt =
-  | { readonly type: 'answered'; readonly answer: IncomingMessage }
-  | { readonly type: 'malformed'; readonly reason: string }
-  | { readonly type: 'failed'; readonly isFinal: boolean };
-
 const protocolHint = 'if it speaks gRPC or TLS, set the appProtocol of its port';
 
 export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): HttpProxy {
-  const agents = createPodAgents(clock);
+  const connections = createPodConnections(clock);
+  const upgrades = createUpgradeAgent(clock);
   const http2 = createHttp2Backends({ clock, logger });
+  const logFailure = ({ host, port }: ProxyTarget, reason: string): void =>
+    logger.debug('backend pod did not respond', { pod: `${host}:${port}`, reason });
+  const connect = (target: ProxyTarget) =>
+    connections.connect(target).catch((error: unknown) => logFailure(target, errorMessageOf(error)));
 
   const serve = async (request: Request, response: Response): Promise<void> => {
     if (isLooping(request.headers)) return reject(response, 508, 'the Service leads back to the ingress controller');
@@ -107,11 +86,11 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
     if (route === 'blocked') return reject(response, 503, 'the Ingress is blocked: see its Events');
     const targets = route();
     if (targets.length === 0) return reject(response, 503, 'the Service has no ready endpoints');
-    let upstream: ClientRequest | undefined;
+    let exchange: Http1Exchange | undefined;
     let hasClientLeft = false;
     response.on('close', () => {
       hasClientLeft = true;
-      upstream?.destroy();
+      exchange?.abort('the client has left');
     });
     for (const target of inTwoRounds(targets, route)) {
       if (usesHttp2(target, request)) {
@@ -120,17 +99,21 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
         if (outcome === 'failed') break;
         if (outcome === 'retriable') continue;
       }
-      upstream = open(agents.requests, target, forwarded);
-      const outcome = await attempt(upstream, target, request, logger);
-      if (hasClientLeft) return;
-      if (outcome.type === 'answered') return passBack(outcome.answer, response);
-      if (outcome.type === 'malformed')
+      const head = encodeRequestHead(forwarded);
+      const connection = connections.takeIdle(target) ?? (await connect(target));
+      if (hasClientLeft) return connection?.release({ isReusable: true });
+      if (!connection) continue;
+      exchange = new Http1Exchange(connection, head, request, response);
+      const attempt = await exchange.attempt;
+      if (hasClientLeft || attempt.type === 'answered') return;
+      logFailure(target, attempt.reason);
+      if (attempt.type === 'malformed')
         return reject(
           response,
           502,
-          `the Service's response is not valid HTTP/1.1 (${outcome.reason}); ${protocolHint}`,
+          `the Service's response is not valid HTTP/1.1 (${attempt.reason}); ${protocolHint}`,
         );
-      if (outcome.isFinal) break;
+      if (attempt.type === 'failed') break;
     }
     reject(response, 502, 'the Service did not respond');
   };
@@ -150,7 +133,7 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
       socket.on('error', () => socket.destroy());
       const prepared = prepare(request, ['connection', 'Upgrade', 'upgrade', request.headers.upgrade ?? '']);
       const { forwarded, route } = routeRequest(find, prepared);
-      const openUpgrade: OpenRequest = (target) => open(agents.upgrades, target, forwarded);
+      const openUpgrade: OpenRequest = (target) => open(upgrades, target, forwarded);
       try {
         if (isLooping(request.headers)) endWith(socket, '508 Loop Detected');
         else if (route === 'malformed') endWith(socket, '400 Bad Request');
@@ -168,8 +151,8 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
       return true;
     },
     close() {
-      agents.requests.destroy();
-      agents.upgrades.destroy();
+      connections.close();
+      upgrades.destroy();
       http2.close();
     },
   };
@@ -191,31 +174,6 @@ function routeRequest(find: HttpProxyOptions['find'], forwarded: Forwarded, prob
   if (typeof route !== 'object' || 'origin' in route) return { forwarded, route };
   const query = joinQueries(route.query, path.slice(destination.path.length));
   return { forwarded: { ...forwarded, path: route.path + query }, route: route.listTargets };
-}
-
-function attempt(upstream: ClientRequest, target: ProxyTarget, request: Request, logger: Logger): Promise<Attempt> {
-  return new Promise((resolve) => {
-    let isGiven = false;
-    upstream.on('socket', () => {
-      isGiven = true;
-      if (hasBody(request)) sendBody(request, upstream);
-      else upstream.end();
-    });
-    upstream.on('response', (answer) => resolve({ type: 'answered', answer }));
-    upstream.on('error', (error) => {
-      logger.debug('backend pod did not respond', {
-        pod: `${target.host}:${target.port}`,
-        reason: errorMessageOf(error),
-      });
-      const isOutdated = upstream.reusedSocket && mayRepeat(request);
-      if (!isOutdated && errorCodeOf(error)?.startsWith('HPE_'))
-        return resolve({ type: 'malformed', reason: error.message });
-      resolve({ type: 'failed', isFinal: isGiven && !isOutdated });
-    });
-    // If a pod switches protocols although no upgrade was requested, Node emits neither `response` nor `error`, but
-    // only `close`.
-    upstream.on('close', () => resolve({ type: 'failed', isFinal: true }));
-  });
 }
 
 interface Upgrade {
@@ -265,13 +223,6 @@ function open(
  */
 export function mayUpgrade(request: IncomingMessage): boolean {
   return !hasBody(request) && !/\bh2c?\b/iu.test(request.headers.upgrade ?? '');
-}
-
-function passBack(answer: IncomingMessage, response: Response): void {
-  // The cast is safe: HTTP/1 and HTTP/2 responses accept the same arguments here, but have no common type.
-  (response as ServerResponse).writeHead(answer.statusCode ?? 502, responseHeaders(answer.headers));
-  answer.on('error', () => breakOff(response));
-  relayBody(answer, response as ServerResponse);
 }
 
 function redirect(response: Response, location: string): void {

@@ -1,6 +1,6 @@
 /** Opens the ingress controller's connections to pods, and keeps them for further requests. */
 import { once } from 'node:events';
-import { Agent, ClientRequest } from 'node:http';
+import { Agent } from 'node:http';
 import { type Socket, isIP } from 'node:net';
 import { type SecureContext, connect as connectTls, createSecureContext } from 'node:tls';
 import type { BackendProtocol } from '@flotilla/api';
@@ -19,15 +19,31 @@ export interface ProxyTarget extends DialTarget {
   readonly backendProtocol?: BackendProtocol | undefined;
 }
 
-/**
- * The HTTP agents that connect to pods. A request that uses one must include the fields of a `ProxyTarget` in its
- * options.
- */
-export interface PodAgents {
-  /** Keeps connections alive, and reuses a connection only within its target's `pool`. */
-  readonly requests: Agent;
-  /** Opens a new connection for each request that may change the protocol, such as to a WebSocket. */
-  readonly upgrades: Agent;
+/** Receives what happens on a connection during one request. */
+export interface ConnectionUser {
+  /** @param bytes is overwritten after the call, because all connections read into one buffer */
+  onData(bytes: Buffer): void;
+  onEnd(): void;
+  abort(reason: string): void;
+}
+
+/** An HTTP/1.1 connection to a pod. */
+export interface PodConnection {
+  readonly socket: Socket;
+  /** It is undefined while no request is in progress. */
+  user: ConnectionUser | undefined;
+  /** True if the connection has been idle, so that the pod may have closed it. */
+  isReused: boolean;
+  /** Ends the use of the connection, and keeps or closes it. */
+  release(outcome: { readonly isReusable: boolean }): void;
+}
+
+/** Keeps connections alive, and reuses a connection only within its target's `pool`. */
+export interface PodConnections {
+  takeIdle(target: ProxyTarget): PodConnection | undefined;
+  connect(target: ProxyTarget): Promise<PodConnection>;
+  /** Closes the idle connections, and keeps no others. */
+  close(): void;
 }
 
 /**
@@ -81,92 +97,65 @@ export async function connectToPod(
   }
 }
 
-export function createPodAgents(
-  clock: Clock,
-  { hasAgentInternals = 'addRequest' in Agent.prototype && 'onSocket' in ClientRequest.prototype } = {},
-): PodAgents {
-  const readBuffer = Buffer.allocUnsafeSlow(readBufferBytes);
-  const dial: Connect = (target) => connectToPod(target, ['http/1.1'], clock);
-  const dialForRequests: Connect = async (target) => {
-    const socket = await dial(target);
-    // All connections can share one buffer, because Node's HTTP parser copies what it keeps before its listener returns.
-    emitFromSharedBuffer(socket, readBuffer);
-    // Without a second listener, no request is in progress and the pod has sent unsolicited bytes. Close the connection,
-    // so that they cannot be mistaken for the response to the next client's request.
-    return socket.on('data', () => {
-      if (socket.listenerCount('data') === 1) socket.destroy();
-    });
-  };
-  const createAgent = hasAgentInternals ? createLeanAgent : createStandardAgent;
-  return { requests: createAgent(dialForRequests, maxIdleConnections), upgrades: createAgent(dial, 0) };
-}
-
-type Connect = (target: ProxyTarget) => Promise<Socket>;
-
 export const poolKeyOf = ({ pool, host, port }: ProxyTarget): string => `${pool} ${host}:${port}`;
 
-function createStandardAgent(connect: Connect, maxIdle: number): Agent {
-  return Object.assign(new Agent({ keepAlive: maxIdle > 0, maxFreeSockets: maxIdle }), {
-    getName: poolKeyOf,
+/**
+ * Returns an agent that opens a new connection for each request that may change the protocol, such as to a WebSocket. The
+ * options of such a request must include the fields of a `ProxyTarget`.
+ */
+export function createUpgradeAgent(clock: Clock): Agent {
+  return Object.assign(new Agent(), {
     createConnection(target: ProxyTarget, done: (error: unknown, socket?: Socket) => void): void {
-      connect(target).then((socket) => done(null, socket), done);
+      connectToPod(target, ['http/1.1'], clock).then((socket) => done(null, socket), done);
     },
   });
 }
 
-/**
- * A request that is waiting for an agent to give it a connection through `onSocket`. Node's type declarations omit that
- * method's `error` parameter.
- */
-type WaitingRequest = ClientRequest & { onSocket(socket: Socket | undefined, error: unknown): void };
+export function createPodConnections(clock: Clock): PodConnections {
+  const readBuffer = Buffer.allocUnsafeSlow(readBufferBytes);
+  /** The idle connections, by `poolKeyOf`. The most recently used one is last in each list. */
+  const idle = new Map<string, PodConnection[]>();
+  let isClosed = false;
 
-/**
- * Returns an HTTP agent that keeps up to `maxIdle` idle connections for each target. It avoids the bookkeeping of Node's
- * own agent, which takes a sixth of a request's CPU time, but relies on the undocumented `addRequest` and `onSocket`.
- */
-function createLeanAgent(connect: Connect, maxIdle: number): Agent {
-  /**
-   * The idle connections, keyed by pool name and endpoint address. The most recently used connection is last in each
-   * list.
-   */
-  const idle = new Map<string, Socket[]>();
-  let isDestroyed = false;
-
-  const adopt = (socket: Socket, key: string): Socket => {
-    // Node emits `free` when a request has ended and its connection may be used again.
-    socket.on('free', () => {
-      const kept = idle.get(key) ?? [];
-      if (isDestroyed || !socket.writable || kept.length >= maxIdle) return void socket.destroy();
-      kept.push(socket);
-      idle.set(key, kept);
-    });
+  const adopt = (socket: Socket, key: string): PodConnection => {
+    const connection: PodConnection = {
+      socket,
+      user: undefined,
+      isReused: false,
+      release({ isReusable }) {
+        connection.user = undefined;
+        const kept = idle.get(key) ?? [];
+        if (!isReusable || isClosed || !socket.writable || kept.length >= maxIdleConnections)
+          return void socket.destroy();
+        connection.isReused = true;
+        kept.push(connection);
+        idle.set(key, kept);
+      },
+    };
+    emitFromSharedBuffer(socket, readBuffer);
+    // Unsolicited bytes close the connection, so that they can't be mistaken for the response to the next client.
+    socket.on('data', (bytes: Buffer) => (connection.user ? connection.user.onData(bytes) : socket.destroy()));
+    socket.on('end', () => (connection.user ? connection.user.onEnd() : socket.destroy()));
+    socket.on('error', (error) => connection.user?.abort(error.message));
     socket.on('close', () => {
-      const others = idle.get(key)?.filter((one) => one !== socket) ?? [];
+      connection.user?.abort('the connection was closed');
+      const others = idle.get(key)?.filter((one) => one !== connection) ?? [];
       if (others.length > 0) idle.set(key, others);
       else idle.delete(key);
     });
-    // This error listener is for idle connections, which are simply closed when they fail. A request that uses the
-    // connection adds its own error listener.
-    return socket.on('error', () => socket.destroy());
+    return connection;
   };
 
-  return Object.assign(new Agent({ keepAlive: true }), {
-    addRequest(request: WaitingRequest, target: ProxyTarget): void {
-      const key = poolKeyOf(target);
-      const kept = idle.get(key) ?? [];
-      for (let socket = kept.pop(); socket; socket = kept.pop()) {
-        if (!socket.writable) continue;
-        request.reusedSocket = true;
-        return request.onSocket(socket);
-      }
-      connect(target).then(
-        (socket) => request.onSocket(adopt(socket, key)),
-        (error: unknown) => request.onSocket(undefined, error),
-      );
+  return {
+    takeIdle(target) {
+      const kept = idle.get(poolKeyOf(target)) ?? [];
+      for (let one = kept.pop(); one; one = kept.pop()) if (one.socket.writable) return one;
+      return undefined;
     },
-    destroy(): void {
-      isDestroyed = true;
-      for (const socket of [...idle.values()].flat()) socket.destroy();
+    connect: async (target) => adopt(await connectToPod(target, ['http/1.1'], clock), poolKeyOf(target)),
+    close() {
+      isClosed = true;
+      for (const { socket } of [...idle.values()].flat()) socket.destroy();
     },
-  });
+  };
 }
