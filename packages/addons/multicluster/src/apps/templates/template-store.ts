@@ -54,6 +54,27 @@ async function findOwner(client: ApiClient, name: string | undefined) {
   return name && uid ? { apiVersion: 'v1', kind: 'Namespace', name, uid } : undefined;
 }
 
+/**
+ * Returns a function that adds `bytes` to the namespace's template usage, or throws if that would exceed the limit. The
+ * usage is approximate: deletions, and writes through other servers, are noticed a few seconds late.
+ */
+function createUsageLimit(client: ApiClient, clock: Clock) {
+  const usages = createTtlCache<{ bytes: number }>({ clock, capacity: 1000, ttlMs: () => 5000 });
+  return async (target: Target, bytes: number): Promise<void> => {
+    if (bytes <= 0 || target.namespace === '') return;
+    const usage = await usages.get(target.namespace, async () => {
+      const { items } = await client.resource(manifests).list({
+        namespace: reservedNamespace,
+        labelSelector: `${configLabel('namespace')}=${target.namespace}`,
+      });
+      return { bytes: items.reduce((sum, { template }) => sum + storedBytes(template), 0) };
+    });
+    if (usage.bytes + bytes > namespaceMaxMiB * 2 ** 20)
+      throw requestEntityTooLarge(`the templates of a namespace may have ${namespaceMaxMiB} MiB`);
+    usage.bytes += bytes;
+  };
+}
+
 export type TemplateStore = ReturnType<typeof createTemplateStore>;
 
 export function createTemplateStore(client: ApiClient, clock: Clock) {
@@ -70,24 +91,7 @@ export function createTemplateStore(client: ApiClient, clock: Clock) {
     return templateIn(manifest);
   };
 
-  const usages = createTtlCache<{ bytes: number }>({ clock, capacity: 1000, ttlMs: () => 5000 });
-  /**
-   * Adds `bytes` to the namespace's template usage, or throws if that would exceed the limit. The usage is approximate:
-   * deletions, and writes through other servers, are noticed a few seconds late.
-   */
-  const charge = async (target: Target, bytes: number): Promise<void> => {
-    if (bytes <= 0 || target.namespace === '') return;
-    const usage = await usages.get(target.namespace, async () => {
-      const { items } = await stored.list({
-        namespace: reservedNamespace,
-        labelSelector: `${configLabel('namespace')}=${target.namespace}`,
-      });
-      return { bytes: items.reduce((sum, { template }) => sum + storedBytes(template), 0) };
-    });
-    if (usage.bytes + bytes > namespaceMaxMiB * 2 ** 20)
-      throw requestEntityTooLarge(`the templates of a namespace may have ${namespaceMaxMiB} MiB`);
-    usage.bytes += bytes;
-  };
+  const charge = createUsageLimit(client, clock);
 
   const write = async (
     request: WriteRequest,
