@@ -13,7 +13,7 @@ export type HandOver = (
   details: { readonly received: Buffer; readonly maxPerClient: number | undefined },
 ) => Promise<boolean> | false;
 
-/** What one process needs from the others. */
+/** The services that one process needs from the others. */
 export interface ProcessGroup {
   /** Returns the number of processes. Each grants a user that fraction of the user's limits. */
   size(): number;
@@ -32,7 +32,7 @@ export interface ProcessGroup {
   };
 }
 
-/** What the other processes need from a running one. */
+/** The services that a running process offers to the others. */
 export interface GroupMember {
   metrics(): Promise<readonly Metric[]>;
   writeAuditLine(line: string): void;

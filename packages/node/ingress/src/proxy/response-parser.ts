@@ -14,7 +14,7 @@ export interface ResponseHead {
   readonly headers: IncomingHttpHeaders;
 }
 
-/** What the parser expects next. The first three are counted bytes, and the others before `nothing` are lines. */
+/** The next part of a response. The first three are counted bytes, and the others before `nothing` are lines. */
 type Expected =
   | 'body'
   | 'chunk'
