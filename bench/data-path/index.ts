@@ -58,7 +58,7 @@ async function measureSite(site: Site, context: BenchmarkContext, samples: Sampl
 
 function listComparisons(site: Site, peers: Peers): readonly Comparison[] {
   const { name, users: from, ingressAddress, loadBalancerAddress } = site;
-  const ingress = { peerName: 'traefik', bound: 0.6 } as const;
+  const ingress = { peerName: 'traefik', bound: 1 } as const;
   return [
     { name: `${name}: ingress`, ours: { from, url: `http://${ingressAddress}` }, peer: peers.traefik, ...ingress },
     {

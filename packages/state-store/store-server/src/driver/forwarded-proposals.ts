@@ -3,8 +3,7 @@
  * reordered.
  *
  * A follower sends a proposal to one leader, in one term, in one message that it never resends. So a message from an
- * earlier term can be dropped: its sender repeats or fails the proposals when it applies an entry of the later term.
- * A leader
+ * earlier term can be dropped: its sender fails the client calls when it applies an entry of the later term. A leader
  * never keeps its term across a process restart, so the record of accepted messages need not be persisted.
  *
  * Dropping a proposal is always safe, because Raft may lose proposals without notice; appending one twice never is.

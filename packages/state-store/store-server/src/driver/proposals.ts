@@ -1,11 +1,10 @@
 /**
  * Tracks the proposals of this member's clients. Proposals are collected during one event loop iteration, passed to
- * Raft as one batch, and answered when this member applies them. A proposal is passed to Raft at most once per term. While
- * there is no leader or a leadership transfer is in progress, proposals stay queued.
+ * Raft as one batch, and answered when this member applies them. Each proposal is passed to Raft only once. While there
+ * is no leader or a leadership transfer is in progress, proposals stay queued.
  *
  * Invariant: sent proposals are ordered by the term in which they were sent. When an entry of a later term is applied,
- * unapplied proposals from earlier terms are lost with their leader. A recent write of keys is then queued again, and
- * any other proposal fails immediately.
+ * unapplied proposals from earlier terms are considered lost with their leader, and fail immediately.
  */
 import { type Clock, InFlightMap, type Randomness } from '@flotilla/base';
 import type { Raft } from '@flotilla/raft';
@@ -38,11 +37,6 @@ export interface ProposalsOptions {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly requestTimeoutMs: number;
-  /**
-   * The age up to which a lost write is proposed again. An older one fails, because its client may have given up and
-   * written something newer through another member.
-   */
-  readonly repeatWithinMs: number;
   readonly maxRequestBytes: number;
   /** Schedules an iteration of the Raft driver's loop. */
   readonly schedule: () => void;
@@ -57,15 +51,12 @@ export interface ProposalsOptions {
 /** Maximum number of committed but unapplied entries. Above it, new proposals are rejected. */
 const maxApplyLag = 5000;
 
-/** The entries that may be proposed again. Others, such as a lease's expiry, can be decisions of the deposed leader. */
-const repeatableTypes: ReadonlySet<EntryType> = new Set(['put', 'deleteRange', 'txn']);
-
 interface Pending {
   readonly type: EntryType;
   readonly counter: number;
   readonly data: Uint8Array;
   readonly startedMs: number;
-  /** The term in which the proposal was last passed to Raft, or 0 if it never was. */
+  /** The term in which the proposal was passed to Raft, or 0 while it is still queued. */
   term: number;
   resolve(outcome: EntryOutcome): void;
   reject(error: Error): void;
@@ -183,23 +174,15 @@ export class Proposals {
   }
 
   /**
-   * Called when an entry of `term` is applied. The proposals sent in earlier terms can no longer commit, because a
-   * leader appends only those of its own term (see `forwarded-proposals.ts`), so they are repeated or fail.
+   * Called when an entry of `term` is applied. Fails the proposals sent in earlier terms, because they can no longer
+   * commit.
    */
   reachedTerm(term: number): void {
-    const { clock, repeatWithinMs, schedule } = this.#options;
-    const repeated: Pending[] = [];
     for (const pending of this.#sent.values()) {
-      if (pending.term >= term) break;
+      if (pending.term >= term) return;
       this.#sent.delete(pending.counter);
-      const isRecent = clock.monotonicMs() - pending.startedMs <= repeatWithinMs;
-      if (isRecent && repeatableTypes.has(pending.type)) repeated.push(pending);
-      else this.#reject(pending, 'leaderChanged');
+      this.#reject(pending, 'leaderChanged');
     }
-    if (repeated.length === 0) return;
-    for (const { data } of repeated) this.#queuedBytes += data.length;
-    this.#queue = [...repeated, ...this.#queue];
-    schedule();
   }
 
   /**
@@ -213,7 +196,7 @@ export class Proposals {
 
   /**
    * Fails the proposals that have timed out. The sent and the queued proposals are in arrival order, so each scan stops
-   * at the first one that has not timed out. A repeated proposal can therefore expire up to `repeatWithinMs` late.
+   * at the first one that has not timed out.
    */
   expire(nowMs: number): void {
     const { requestTimeoutMs, timeoutReason } = this.#options;
@@ -226,7 +209,7 @@ export class Proposals {
     while (late < this.#queue.length && (this.#queue[late]?.startedMs ?? nowMs) + requestTimeoutMs <= nowMs) late++;
     for (const pending of this.#queue.splice(0, late)) {
       this.#queuedBytes -= pending.data.length;
-      // No log holds this proposal, so it certainly had no effect. Like etcd, report "deadline exceeded" in this
+      // This proposal was never sent, so it certainly had no effect. Like etcd, report "deadline exceeded" in this
       // case.
       this.#reject(pending, 'deadlineExceeded');
     }

@@ -15,10 +15,10 @@ import { Mailbox, mailboxBytes } from './mailbox.ts';
 import type { FlatWrites, SyncOptions } from './sync-write.ts';
 
 /**
- * Number of file requests after which a dedicated thread for file operations is started. Its start would slow down the
- * first writes, whose code is not optimized yet. A member under load reaches the number within a few seconds.
+ * Number of file requests after which a dedicated thread for file operations is started. Starting a few members takes
+ * fewer requests than this, but a member under load reaches the number within a second.
  */
-const requestsBeforeThread = 1000;
+const requestsBeforeThread = 100;
 
 interface Waiting {
   readonly resolve: (value: number) => void;

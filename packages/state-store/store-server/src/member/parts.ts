@@ -246,7 +246,6 @@ function createRequests(
     proposals: new Proposals({
       ...shared,
       schedule: given.hurry,
-      repeatWithinMs: (settings.electionTicks * settings.heartbeatMs) / 4,
       maxRequestBytes: settings.maxRequestBytes,
       quota: new SpaceQuota({ settings, machine }),
       durations: environment.metrics.requests.answered,

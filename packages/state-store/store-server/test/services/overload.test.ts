@@ -1,4 +1,4 @@
-/** Tests the limits with which Proposals protects a member from overload, and what it does with lost proposals. */
+/** Tests the limits with which Proposals protects a member from overload. */
 import t from 'tap';
 import { Proposals } from '@flotilla/store-server';
 import { systemRandomness } from '@flotilla/base';
@@ -12,7 +12,6 @@ function begin() {
     clock,
     randomness: systemRandomness,
     requestTimeoutMs: 7000,
-    repeatWithinMs: 250,
     maxRequestBytes: 1000,
     schedule: () => undefined,
     applyLag: () => state.applyLag,
@@ -80,29 +79,4 @@ t.test('Proposals passes only its allowance to Raft, and keeps the other proposa
   t.strictSame(batchSizes, [1, 2, 3]);
   proposals.failAll('serverStopped');
   await Promise.allSettled(waiting);
-});
-
-t.test('a write that was lost with its leader is proposed again only if it is recent and writes keys', async (t) => {
-  const { clock, proposals, submit } = begin();
-  const flush = (term: number): readonly Uint8Array[] => {
-    const proposed: Uint8Array[] = [];
-    proposals.flush({ term, propose: (data) => (proposed.push(...data), 'accepted') }, Infinity);
-    return proposed;
-  };
-  const old = submit();
-  clock.advance(251);
-  const [recent, revocation] = [submit(), proposals.submit('leaseRevoke', new Uint8Array(1))];
-  const [, data] = flush(1);
-  proposals.reachedTerm(1);
-  t.same(flush(2), [], 'a proposal can commit until an entry of a later term is applied');
-  proposals.reachedTerm(2);
-  t.same(flush(2), [data]);
-  t.same(flush(2), []);
-  proposals.failAll('serverStopped');
-  const leaderChanged = { message: 'etcdserver: leader changed' };
-  await Promise.all([
-    t.rejects(old, leaderChanged),
-    t.rejects(revocation, leaderChanged),
-    t.rejects(recent, { message: 'etcdserver: server stopped' }),
-  ]);
 });
