@@ -86,6 +86,28 @@ t.test('a connection is not reused if more than the response came, or less than 
   upload.destroy();
 });
 
+t.test('a client can finish a large upload that the pod has answered early', async (t) => {
+  const url = await withRawPod(t, (socket, number) => socket.pause().write(numbered(number)));
+  const upload = request(url, { method: 'POST' }).end(Buffer.alloc(32 << 20));
+  const [[early]] = (await Promise.all([once(upload, 'response'), once(upload, 'finish')])) as [[IncomingMessage], []];
+  t.equal(await text(early), '1');
+});
+
+t.test('a file name in UTF-8 reaches the client unchanged, also after the length', async (t) => {
+  const disposition = 'attachment; filename="€.txt"';
+  const url = await withRawPod(t, (socket) =>
+    socket.write(`HTTP/1.1 200 OK\r\ncontent-length: 1\r\ncontent-disposition: ${disposition}\r\n\r\n1`),
+  );
+  const { headers } = await fetch(url);
+  t.equal(String(Buffer.from(headers.get('content-disposition') ?? '', 'latin1')), disposition);
+  t.equal(headers.get('content-length'), '1');
+});
+
+t.test('a 204 loses its length, for which an HTTP/2 client would reject it', async (t) => {
+  const url = await withRawPod(t, (socket) => socket.write('HTTP/1.1 204 No Content\r\ncontent-length: 5\r\n\r\n'));
+  t.equal((await fetch(url)).headers.get('content-length'), null);
+});
+
 t.test('bytes that arrive before the request has been written are not its response', async (t) => {
   const dial: Dial = async (target) => {
     const socket = await dialTcp(target);

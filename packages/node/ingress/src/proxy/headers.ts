@@ -67,9 +67,14 @@ function endToEndNames(headers: IncomingHttpHeaders): readonly string[] {
 export const serverName = 'flotilla';
 
 /** Returns the headers to forward to the client from a pod's response. */
-export function responseHeaders(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
-  const passed = endToEndFields(headers);
+export function responseHeaders(status: number, headers: IncomingHttpHeaders): OutgoingHttpHeaders {
+  const passed: OutgoingHttpHeaders = {};
+  const names = endToEndNames(headers);
+  for (const name of names) if (name !== 'content-length') passed[name] = headers[name];
   passed['server'] ??= serverName;
+  // The length comes last, because Node corrupts or rejects a `content-disposition` in UTF-8 that follows it. An HTTP/2
+  // client rejects a 204 that has a length.
+  if (status !== 204 && names.includes('content-length')) passed['content-length'] = headers['content-length'];
   return passed;
 }
 

@@ -107,7 +107,7 @@ export class Http1Exchange implements ConnectionUser {
     if (!this.#isAnswered) {
       this.#isAnswered = true;
       this.#settle({ type: 'answered' });
-      response.writeHead(head.status, responseHeaders(head.headers));
+      response.writeHead(head.status, responseHeaders(head.status, head.headers));
       // Most responses arrive in one read, and go to the client in one write.
       if (isComplete && !trailers) return this.#finish(() => atTurnEnd(() => response.end(body)));
       // Node holds headers back until the first write, but an event stream may stay silent for long.
@@ -135,7 +135,11 @@ export class Http1Exchange implements ConnectionUser {
   }
 
   #end(outcome: { readonly isReusable: boolean }): void {
-    this.#upload?.destroy();
+    if (this.#upload) {
+      // The rest of the body is discarded, because many clients read no response until they have sent all of it.
+      this.#request.unpipe(this.#upload).resume();
+      this.#upload.destroy();
+    }
     this.#connection?.release(outcome);
     this.#connection = undefined;
   }

@@ -171,9 +171,9 @@ function passBack(
   // gRPC reports an early error in a single frame that is both headers and trailers, so it must stay a single frame.
   if (isEnded && 'stream' in response) {
     stream.resume();
-    return response.stream.respond({ ...responseHeaders(headers), ':status': status }, { endStream: true });
+    return response.stream.respond({ ...responseHeaders(status, headers), ':status': status }, { endStream: true });
   }
-  (response as ServerResponse).writeHead(status, responseHeaders(headers));
+  (response as ServerResponse).writeHead(status, responseHeaders(status, headers));
   sendHeaders(response);
   let trailers: IncomingHttpHeaders = {};
   let missingBytes = request.method === 'HEAD' || status === 304 ? 0 : Number(headers['content-length'] ?? 0);
