@@ -15,7 +15,7 @@ const gibibyte = 1024 ** 3;
 
 async function startPrimary({ cores = 8, availableBytes = 16 * gibibyte } = {}) {
   const clock = createManualClock();
-  const machine = { load: 0 };
+  const machine = { load: 0, workersHang: false };
   const workers: { state: WorkerProcess['state']; connections: number; shed: string[]; size: number }[] = [];
   const startWorker = () => {
     const worker = {
@@ -27,6 +27,7 @@ async function startPrimary({ cores = 8, availableBytes = 16 * gibibyte } = {}) 
       acceptor: { accept: () => Promise.resolve(++worker.connections > 0) },
       close: () => Promise.resolve(void (worker.state = 'stopped')),
       call(name: string, argument: never) {
+        if (machine.workersHang) return new Promise(() => undefined);
         if (name === 'shedConnections') worker.shed.push(argument);
         if (name === 'resize') worker.size = argument;
         const metrics = [buildCounter('requests_total', '', 2)];
@@ -59,7 +60,7 @@ async function startPrimary({ cores = 8, availableBytes = 16 * gibibyte } = {}) 
     }
   };
   const connect = async () => primary.handOver(new Socket(), { received: Buffer.alloc(0), maxPerClient: undefined });
-  return { primary, workers, run, connect };
+  return { primary, machine, workers, run, connect };
 }
 
 t.test('a busy API server adds processes up to what its cores and memory allow', async (t) => {
@@ -116,6 +117,17 @@ t.test('a worker that has died is replaced, and one that failed to start only af
   t.equal(workers.length, 2);
   await run(0.9, 20);
   t.equal(workers.length, 3);
+});
+
+t.test('a worker that hangs gets no new connections until it answers again', async (t) => {
+  const { machine, run, connect } = await startPrimary({ cores: 4 });
+  await run(0.9, 5);
+  machine.workersHang = true;
+  await run(0.9, 7);
+  t.same([await connect(), await connect()], [false, false]);
+  machine.workersHang = false;
+  await run(0.9, 7);
+  t.same(new Set([await connect(), await connect()]), new Set([false, true]));
 });
 
 t.test("the metrics have each worker's series under a label", async (t) => {
