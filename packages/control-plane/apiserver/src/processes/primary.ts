@@ -29,8 +29,8 @@ interface Worker {
   readonly number: number;
   readonly process: WorkerProcess;
   isRetiring: boolean;
-  /** True if the worker has not answered the last check in time. */
-  isSilent: boolean;
+  /** The number of checks in a row that the worker has not answered in time. */
+  missedChecks: number;
   /** The number of connections that were sent to the worker, and that it has not acknowledged. */
   unconfirmed: number;
 }
@@ -41,6 +41,7 @@ const requestsPerWakeUp = 128;
 const maxUnconfirmed = 16;
 /** A worker that doesn't answer within this time counts as busy, gets no connections, and is missing from the metrics. */
 const answerMaxMs = 5_000;
+const maxMissedChecks = 5;
 const pauseAfterFailureMs = 60_000;
 const stopGraceMs = 1_500;
 
@@ -82,7 +83,7 @@ export class Primary implements ProcessGroup {
 
   readonly handOver: HandOver = (socket, details) => {
     if (this.#workers.size === 0) return false;
-    const serving = this.#serving().filter(({ isSilent }) => !isSilent);
+    const serving = this.#serving().filter(({ missedChecks }) => missedChecks === 0);
     // The index after the last worker stands for this process.
     const worker = serving[this.#turn++ % (serving.length + 1)];
     if (!worker?.process.acceptor || worker.unconfirmed >= maxUnconfirmed) return false;
@@ -155,7 +156,12 @@ export class Primary implements ProcessGroup {
   async #visit(worker: Worker): Promise<readonly number[]> {
     const { process, isRetiring, unconfirmed } = worker;
     const report = await this.#answerOf(process.call('report', undefined));
-    worker.isSilent = report === undefined;
+    worker.missedChecks = report ? 0 : worker.missedChecks + 1;
+    if (worker.missedChecks >= maxMissedChecks) {
+      this.#options.logger.warn('a worker does not answer; ending it', { worker: worker.number });
+      await process.close(stopGraceMs);
+      return [];
+    }
     if (!isRetiring) return [report?.load ?? 1];
     if (report?.connections !== 0 || unconfirmed > 0) markHandled(process.call('shedConnections', 'all'));
     else await process.close(stopGraceMs);
@@ -167,7 +173,7 @@ export class Primary implements ProcessGroup {
     const taken = new Set([...this.#workers].map(({ number }) => number));
     let number = 1;
     while (taken.has(number)) number++;
-    const worker = { number, process: startWorker(number), isRetiring: false, isSilent: false, unconfirmed: 0 };
+    const worker = { number, process: startWorker(number), isRetiring: false, missedChecks: 0, unconfirmed: 0 };
     this.#workers.add(worker);
     logger.info('starting a worker', { worker: number });
     const share = (): void => {

@@ -130,6 +130,16 @@ t.test('a worker that hangs gets no new connections until it answers again', asy
   t.same(new Set([await connect(), await connect()]), new Set([false, true]));
 });
 
+t.test('a worker that keeps hanging is ended, so that its clients connect anew', async (t) => {
+  const { machine, workers, run } = await startPrimary({ cores: 4 });
+  await run(0.9, 5);
+  machine.workersHang = true;
+  await run(0.9, 20);
+  t.equal(workers[0]?.state, 'ready');
+  await run(0.9, 20);
+  t.equal(workers[0]?.state, 'stopped');
+});
+
 t.test("the metrics have each worker's series under a label", async (t) => {
   const { primary, run } = await startPrimary({ cores: 4 });
   await run(0.9, 5);
