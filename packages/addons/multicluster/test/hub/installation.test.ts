@@ -59,6 +59,7 @@ t.test(
         ...visit,
         'clusterregistrationrequests.clusters.clusternet.io': `${read} create delete`,
         'manifests.apps.clusternet.io': `${read} create update delete`,
+        namespaces: 'get',
         'customresourcedefinitions.apiextensions.k8s.io': 'list',
         'subjectaccessreviews.authorization.k8s.io': 'create',
       },

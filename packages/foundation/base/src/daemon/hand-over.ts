@@ -76,7 +76,10 @@ export function createChildAcceptor(child: ChildProcess, clock: Clock): Acceptor
     async accept(socket, { received, ...details }) {
       const lossCheck = clock.after(lossCheckMs, () => void ping());
       const held = nextId;
-      const isAccepted = await ask({ type: 'connection', ...details, received: received?.toString('base64') }, socket);
+      const isAccepted = await ask(
+        { type: 'connection', ...details, ...(received && { received: received.toString('base64') }) },
+        socket,
+      );
       lossCheck.cancel();
       // This closes only the supervisor's file descriptor. The connection stays open in the daemon.
       if (isAccepted) socket.destroy();
