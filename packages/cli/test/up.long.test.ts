@@ -100,7 +100,7 @@ apiVersion: v1
 kind: Pod
 metadata: { name: refused }
 spec:
-  securityContext: { supplementalGroupsPolicy: Strict }
+  securityContext: { seccompProfile: { type: Localhost, localhostProfile: own.json } }
   containers: [{ name: a, image: none }]
 `;
 
@@ -247,7 +247,7 @@ void t.test(
     place.write('deploy/refused.yaml', refusedPod);
     t.equal((await place.run('apply', '-f', 'deploy')).stdout, 'pod/refused created\n');
     await until('why names the refused field', async () =>
-      /not ready: .*FieldsRefused: .*supplementalGroupsPolicy/.test((await place.run('why', 'pods/refused')).stdout),
+      /not ready: .*FieldsRefused: .*localhostProfile/.test((await place.run('why', 'pods/refused')).stdout),
     );
     t.match(await place.run('delete', 'pods'), { code: 1, stderr: /name the objects to delete/ });
     const status = await place.run('status');
