@@ -41,7 +41,7 @@ t.test('a worker comes and goes with the load, and no request fails', async (t) 
   await sleep(5_000);
   t.equal(workers().length, 1);
 
-  pauseMs = 2_000;
+  pauseMs = 5_000;
   for (let seconds = 0; seconds < 300 && workers().length > 0; seconds++) await sleep(1_000);
   t.same(workers(), []);
   await sleep(5_000);

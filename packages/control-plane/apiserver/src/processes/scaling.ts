@@ -6,7 +6,7 @@ export const loadPeriodMs = 1_000;
 const busyLoad = 0.6;
 /** A cluster's start keeps an API server busy for less than this. */
 const busyPeriods = 3;
-/** A process is removed when the others would have been less busy than this in `calmPeriods` periods in a row. */
+/** A process is removed when the others would be less busy than this, now and on average over `calmPeriods`. */
 const calmLoad = 0.3;
 const calmPeriods = 60;
 const mostProcesses = 8;
@@ -33,17 +33,22 @@ export interface Scaling {
 /** Half of the cores are left for the store, the controllers and the pods. */
 const maxProcessesFor = (cores: number): number => Math.max(1, Math.min(Math.floor(cores / 2), mostProcesses));
 
+const sumOf = (loads: readonly number[]): number => loads.reduce((sum, load) => sum + load, 0);
+
 export function createScaling(): Scaling {
-  let [busy, calm] = [0, 0];
+  let busy = 0;
+  /** The total load in each of the last periods since a process was added. */
+  let recent: readonly number[] = [];
   return {
     decide(loads, capacity) {
       const { length: count } = loads;
-      const total = loads.reduce((sum, load) => sum + load, 0);
+      const total = sumOf(loads);
+      recent = [...recent, total].slice(-calmPeriods);
       busy = total > busyLoad * count ? busy + 1 : 0;
-      calm = total < calmLoad * (count - 1) ? calm + 1 : 0;
-      if (calm >= calmPeriods) return count - 1;
+      const isCalm = Math.max(total, sumOf(recent) / calmPeriods) < calmLoad * (count - 1);
+      if (isCalm && recent.length === calmPeriods) return count - 1;
       if (busy < busyPeriods) return count;
-      busy = 0;
+      [busy, recent] = [0, []];
       const { cores, availableBytes, ownBytes } = capacity();
       const fits = count < maxProcessesFor(cores) && availableBytes > 2 * ownBytes + workerExtraBytes;
       return fits ? count + 1 : count;

@@ -106,6 +106,16 @@ t.test('an idle worker gets no new connections, and is stopped only after its la
   t.equal(primary.size(), 1);
 });
 
+t.test('short spikes of the load keep no worker', async (t) => {
+  const { workers, run } = await startPrimary({ cores: 4 });
+  await run(0.9, 5);
+  for (let round = 0; round < 12; round++) {
+    await run(0.5, 1);
+    await run(0, 9);
+  }
+  t.match(workers, [{ state: 'stopped' }]);
+});
+
 t.test('a worker that has died is replaced, and one that failed to start only after a pause', async (t) => {
   const { workers, run } = await startPrimary({ cores: 4 });
   await run(0.9, 5);
