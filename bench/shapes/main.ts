@@ -12,7 +12,7 @@ import { diceFor } from './dice.ts';
 import { storeTarget } from './store/index.ts';
 import type { Side, Target } from './target.ts';
 import { type OnOutcome, type Trial, runTrials } from './trials.ts';
-import { type Miss, type Outcome, findMisses } from './verdicts.ts';
+import { type Miss, type Outcome, besidePeer, findMisses, findPeerMisses, ratioToPeer } from './verdicts.ts';
 
 const targets: Readonly<Record<string, Target>> = { store: storeTarget, api: apiTarget };
 
@@ -46,8 +46,10 @@ function describeOutcome(outcome: Outcome): string {
 const printOutcome: OnOutcome = ({ id }, { side, factor }, outcome) =>
   console.error(`${id.padEnd(10)} ${side.padEnd(8)} ×${String(factor).padEnd(2)} ${describeOutcome(outcome)}`);
 
-const missesOf = ({ shape, outcomes }: Trial): readonly Miss[] =>
-  findMisses(outcomes.flotilla, shape.isOneLargeWrite === true ? outcomes.peer : {});
+const missesOf = ({ shape, outcomes }: Trial): readonly Miss[] => [
+  ...findMisses(outcomes.flotilla, shape.isOneLargeWrite === true ? outcomes.peer : {}),
+  ...findPeerMisses(outcomes.flotilla, outcomes.peer),
+];
 
 interface Suspect {
   readonly trial: Trial;
@@ -67,7 +69,9 @@ async function confirm(suspects: readonly Suspect[]): Promise<readonly Suspect[]
     'flotilla',
     printOutcome,
   );
-  const needPeer = repeats.filter(({ repeat, breaks }) => repeat.shape.isOneLargeWrite === true && breaks('wait'));
+  const needPeer = repeats.filter(
+    ({ repeat, breaks }) => breaks('peer') || (repeat.shape.isOneLargeWrite === true && breaks('wait')),
+  );
   await runTrials(
     needPeer.map(({ repeat }) => repeat),
     'peer',
@@ -103,6 +107,12 @@ const peerMisses = trials.filter(({ outcomes }) => findMisses(outcomes.peer).len
 if (sides.includes('peer')) console.log(`the peers missed a rule in ${peerMisses} shapes, in one run`);
 if (sides.includes('flotilla'))
   console.log(`Flotilla missed a rule in ${suspects.length} of ${trials.length} shapes, in ${runsToConfirm} runs`);
+const ratios = trials.flatMap(({ outcomes }) => ratioToPeer(outcomes.flotilla, outcomes.peer) ?? []);
+const mean = Math.exp(ratios.reduce((sum, ratio) => sum + Math.log(ratio), 0) / ratios.length);
+if (ratios.length > 0)
+  console.log(
+    `geometric mean of ${ratios.length} ratios to the peer: ${mean.toFixed(2)}; the goal is ${besidePeer.meanMax}`,
+  );
 
 const out = process.env['OUT'];
 if (out) {

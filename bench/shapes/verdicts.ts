@@ -10,12 +10,14 @@ export interface Outcomes {
 }
 
 export interface Miss {
-  readonly rule: 'survival' | 'CPU time' | 'memory' | 'wait';
+  readonly rule: 'survival' | 'CPU time' | 'memory' | 'wait' | 'peer';
   readonly detail: string;
 }
 
 const growthMax = 15;
 const waitMaxMs = 100;
+/** A load is compared with the peer's if it costs the peer at least `leastMs`. */
+export const besidePeer = { leastMs: 200, ratioMax: 1.5, meanMax: 0.5 };
 /** Smaller costs can't be told from an idle server's, or from the timing of its garbage collector, and count as these. */
 const resolution = { cpuMs: 10, growthMiB: 8 };
 
@@ -42,4 +44,17 @@ export function findMisses(outcomes: Outcomes, excuse: Outcomes = {}): readonly 
     if (growth > growthMax) misses.push({ rule, detail: `${growth.toFixed(1)} times for ten times the size` });
   }
   return misses;
+}
+
+/** Returns Flotilla's CPU time divided by the peer's at the large size, unless the load is too cheap to compare. */
+export function ratioToPeer(ours: Outcomes, peer: Outcomes): number | undefined {
+  const [own, other] = [costOf(ours.large), costOf(peer.large)];
+  return own && other && other.cpuMs >= besidePeer.leastMs
+    ? Math.max(own.cpuMs, resolution.cpuMs) / other.cpuMs
+    : undefined;
+}
+
+export function findPeerMisses(ours: Outcomes, peer: Outcomes): readonly Miss[] {
+  const ratio = ratioToPeer(ours, peer) ?? 0;
+  return ratio > besidePeer.ratioMax ? [{ rule: 'peer', detail: `${ratio.toFixed(1)} times the peer's CPU time` }] : [];
 }
