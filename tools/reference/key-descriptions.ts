@@ -104,7 +104,7 @@ export const clusterConfigDescriptions: KeyDescriptions = {
 export const machineConfigDescriptions: KeyDescriptions = {
   ...timings,
   apiServerFlags:
-    "Additional [flags](components.md#flotilla-apiserver) for the API server. Only `--oidc-*`, `--audit-*` and `--authentication-config` are allowed. `{name}` in a flag is replaced with the server's name. The `--audit-log-*` flags are exempt from the rule that servers must agree.",
+    "Additional [flags](components.md#flotilla-apiserver) for the API server. Only `--oidc-*`, `--audit-*`, `--authentication-config` and `--processes` are allowed. `{name}` in a flag is replaced with the server's name. The `--audit-log-*` flags are exempt from the rule that servers must agree.",
   manifests:
     'The [folder of manifests](../guides/configure-a-machine.md#a-folder-of-manifests) that the server applies.',
   externalAddresses:

@@ -22,6 +22,11 @@ for (const processes of ['one', 'separate']) {
     const clients = Array.from({ length: 12 }, () => connect({ transport: 'grpc' }));
     const ids = await Promise.all(clients.map(async ({ transport }) => transport.identify?.({})));
     t.equal(new Set(ids).size, 3, 'connections are spread');
+    const server = `https://${cluster.running().apiServers[0]?.endpoint}`;
+    const direct = Array.from({ length: 6 }, async () =>
+      connect({ transport: 'grpc', server }).transport.identify?.({}),
+    );
+    t.same(new Set(await Promise.all(direct)), new Set(ids), "so are those to the server's own port, as on a machine");
 
     for (const [i, client] of clients.entries()) {
       const { metadata } = await client.resource(configMaps).create(configMap(`spread-${i}`));

@@ -151,7 +151,7 @@ export interface ApiServerSpec {
   /** Addresses in the serving certificate, besides `localhost` and the names of the Service `kubernetes`. */
   readonly certSans: readonly string[];
   /** API server options that override the planned options. */
-  readonly options?: (Partial<ApiServerFlags> & { readonly processes?: number }) | undefined;
+  readonly options?: Partial<ApiServerFlags> | undefined;
   /** Extra flags from the user, which override all options. `{name}` is replaced with the API server's name. */
   readonly flags?: readonly string[];
 }

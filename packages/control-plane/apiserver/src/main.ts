@@ -13,12 +13,6 @@ const table = {
     placeholder: 'DIRECTORY',
     help: 'State directory whose kubeconfig /flotilla/status and /metrics/findings use to check the cluster. Default: these paths are not served',
   },
-  processes: {
-    kind: 'integer',
-    min: 1,
-    max: 64,
-    help: 'The number of processes that serve connections. Default: one, and under load up to one for every two cores, at most 8',
-  },
   'worker-of': {
     kind: 'string',
     placeholder: 'HOST:PORT',

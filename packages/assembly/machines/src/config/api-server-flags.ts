@@ -15,7 +15,7 @@ import { resolveConfigPath } from './machine-config.ts';
  * Matches the API server flags that a machine's config may set. Other flags are not allowed because they set ports,
  * certificates and the store, on which the cluster's machines depend.
  */
-const allowedFlag = /^--(oidc-|audit-|authentication-config=)/;
+const allowedFlag = /^--(oidc-|audit-|authentication-config=|processes=)/;
 const inputFileFlags = ['--oidc-ca-file', '--audit-policy-file', '--authentication-config'];
 const logFlag = '--audit-log-path';
 const key = ['apiServerFlags'];
@@ -50,7 +50,7 @@ function checkFlag(text: string): CheckedFlag {
   const [, flag = '', value = ''] = /^([^=]*)=?(.*)$/s.exec(text) ?? [];
   if (!allowedFlag.test(text)) {
     throw new Error(
-      `must be one of --oidc-*, --audit-* and --authentication-config=FILE, not ${flag}: Flotilla sets a machine's other flags`,
+      `must be one of --oidc-*, --audit-*, --authentication-config=FILE and --processes=N, not ${flag}: Flotilla sets a machine's other flags`,
     );
   }
   try {

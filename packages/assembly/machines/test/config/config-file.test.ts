@@ -195,6 +195,13 @@ t.test("a machine without a config file uses Kubernetes' default eviction thresh
   t.hasStrict(planOptions(undefined)('kubelet')?.options, { 'eviction-hard': thresholds });
 });
 
+t.test("a machine's config may fix the number of the API server's processes", async (t) => {
+  const [{ check }, { state }] = [createConfigDirectory(t), createContext(t)];
+  acceptConfig(state, await check('apiServerFlags: [--processes=1]'));
+  t.strictSame(readAcceptedConfig(state).apiServerFlags, ['--processes=1']);
+  t.match(await describeFailure(check('apiServerFlags: [--processes=0]')), /apiServerFlags\[0\] can't be used/);
+});
+
 t.test(
   'the audit log may be standard output, an existing file or in a new directory, and its check changes nothing',
   async (t) => {

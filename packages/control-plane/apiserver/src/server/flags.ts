@@ -187,6 +187,12 @@ export const apiServerOptionTable = {
     min: 1,
     help: 'Timeout in seconds for requests that are not long-running',
   },
+  processes: {
+    kind: 'integer',
+    min: 1,
+    max: 64,
+    help: 'The number of processes that serve connections. Default: one, and under load up to one for every two cores, at most 8',
+  },
 } as const satisfies OptionTable;
 
 export type ApiServerFlags = OptionValues<typeof apiServerOptionTable>;
