@@ -331,6 +331,35 @@ t.test('the agent refuses to delete an object whose claims would be garbage-coll
   t.equal(await get(configMaps), undefined);
 });
 
+t.test('the check for owned claims does not send a request for each owner of many claims', async (t) => {
+  const { deploy, child, childServer, access } = start(t);
+  const ownedBy = ({ apiVersion, kind, metadata: { name, uid = '' } }: KubeObject) => ({
+    ownerReferences: [{ apiVersion, kind, name, uid }],
+  });
+  await deploy(configMap({}));
+  const deployed = await child.resource(configMaps).get(web);
+  for (let i = 10; i < 60; i++) {
+    const at = { ...web, name: `data-${i}` };
+    const metadata = { ...at, ...(i === 59 && ownedBy(deployed)) };
+    const owner = await child.resource(secrets).create({ apiVersion: 'v1', kind: 'Secret', metadata });
+    await child.resource(persistentVolumeClaims).create({
+      apiVersion: 'v1',
+      kind: 'PersistentVolumeClaim',
+      metadata: { ...at, ...ownedBy(owner) },
+      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+    });
+  }
+  let gets = 0;
+  childServer.intercept = ({ verb }) => {
+    if (verb === 'get') gets++;
+  };
+  await t.rejects(
+    removeDeployedWork({ ...access, signal: new AbortController().signal }),
+    /would also delete the PersistentVolumeClaim shop\/data-59/,
+  );
+  t.ok(gets < 15, `the check sent ${gets} get requests`);
+});
+
 const node = (name: string, allocatable: object = {}, spec = {}) =>
   ({
     apiVersion: 'v1',
