@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { type VolumeAnswers, decodeVolumeFrames, isForbidden, maxPieceBytes, postOver } from '@flotilla/api-client';
-import { OperatingError, errorMessageOf } from '@flotilla/base';
+import { OperatingError, countSpentBytes, errorMessageOf } from '@flotilla/base';
 import type { QuietContext } from './context.ts';
 
 /** Identifies one copy of a volume's data by its node and its directory name. */
@@ -107,6 +107,7 @@ export async function* downloadVolume(
   let withheldBytes = 0;
   for await (const chunk of chunks()) {
     hash.update(chunk);
+    countSpentBytes(chunk.length);
     withheld.push(chunk);
     withheldBytes += chunk.length;
     for (let [first] = withheld; first && withheldBytes - first.length >= trailerBytes; [first] = withheld) {
@@ -152,6 +153,7 @@ export async function uploadVolume(
   let offset = 0;
   for await (const body of inPieces(archive)) {
     hash.update(body);
+    countSpentBytes(body.length);
     await askKubelet(context, { node, operation: 'write', query: { directory, offset: String(offset) }, body });
     offset += body.length;
   }
