@@ -10,7 +10,6 @@ export { isPlainPoint } from './reads/range.ts';
 export { type JobCall, ReadScheduler, pieceBytes } from './reads/read-scheduler.ts';
 export type { Reading } from './reads/reading.ts';
 export { workOf } from './mvcc/slice.ts';
-export { toMessage } from './mvcc/key-value.ts';
 export { withHeader } from './encoding/framing.ts';
 export { toWirePermissions } from './auth/apply-auth.ts';
 export { type AuthObserver, type AuthView, type Role, type User, root } from './auth/auth-state.ts';

@@ -20,9 +20,10 @@ import type { OperationCounts } from './mvcc/operation-counts.ts';
 import { applyTxn, oldestRevisionOf, planReadOnlyTxn, rejectedSinglePut } from './mvcc/txn.ts';
 import { WriteTxn } from './mvcc/write-txn.ts';
 import { type AnsweredType, describeAnswer, encodePoint } from './reads/answer-encoding.ts';
-import { type RangeResponse, readVersions, resolveReadRevision } from './reads/range.ts';
+import { type RangeResponse, copyVersion, readKeys, resolveReadRevision } from './reads/range.ts';
 import { type LeaseRead, planLeaseKeys, planLeaseList } from './reads/lease-lists.ts';
-import { Reading, type StreamedRange } from './reads/reading.ts';
+import { Reading } from './reads/reading.ts';
+import { StreamedRange } from './reads/streamed-range.ts';
 import { endlessSlice } from './mvcc/slice.ts';
 import { type RangeRead, type RangeRequest, type ReadState, View } from './mvcc/view.ts';
 import { type AuthEntryType, type Caller, type EntryType, decodeEntry, isAuthEntry } from './requests/entry.ts';
@@ -182,10 +183,11 @@ export class StateMachine implements Store {
     const opened = this.#openRange(request, caller);
     if (!opened.ok) return opened;
     const kvs = [];
-    const versions = readVersions(opened.response, endlessSlice());
-    for (let step = versions.next(); ; step = versions.next()) {
+    const slice = endlessSlice();
+    const keys = readKeys(opened.response, slice);
+    for (let step = keys.next(); ; step = keys.next()) {
       if (step.done === true) return this.#answer({ ...step.value, kvs });
-      if (step.value) kvs.push(toMessage(step.value));
+      if (step.value !== undefined) kvs.push(toMessage(copyVersion(opened.response, step.value, slice)));
     }
   }
 
@@ -207,9 +209,8 @@ export class StateMachine implements Store {
   streamRange(request: RangeRequest, caller?: Caller): Outcome<StreamedRange> {
     const opened = this.#openRange(request, caller);
     if (!opened.ok) return opened;
-    const slice = endlessSlice();
     const pin = this.keyspace.pins.add(opened.response.view.oldestRevision);
-    return this.#answer({ slice, pin, versions: readVersions(opened.response, slice) });
+    return this.#answer(new StreamedRange(pin, opened.response));
   }
 
   readOnlyTxn(request: etcdserverpb.TxnRequest.$Properties, caller?: Caller): Outcome<Reading> {

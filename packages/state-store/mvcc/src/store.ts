@@ -9,7 +9,8 @@ import type { MembershipView } from './membership.ts';
 import type { CompactionObserver } from './mvcc/keyspace.ts';
 import type { LeaseView } from './mvcc/lease-table.ts';
 import type { OperationCounts } from './mvcc/operation-counts.ts';
-import type { Reading, StreamedRange } from './reads/reading.ts';
+import type { Reading } from './reads/reading.ts';
+import type { StreamedRange } from './reads/streamed-range.ts';
 import type { Caller, EntryType } from './requests/entry.ts';
 import type { Answer, Outcome, Rejection } from './requests/errors.ts';
 

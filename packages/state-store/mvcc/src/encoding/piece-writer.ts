@@ -1,4 +1,4 @@
-/** Writes a protobuf message of a known length as a series of buffers, so that it can be sent while it is written. */
+/** Writes a protobuf message as a series of buffers, so that it can be sent while it is written. */
 import { assert } from '@flotilla/base';
 import { lastingBytes, noBytes } from './bytes.ts';
 import { varintLength, writeVarint } from './varint.ts';
@@ -16,7 +16,10 @@ export class PieceWriter {
   #at = 0;
   #pieces: Uint8Array[] = [];
 
-  /** @param pieceBytes the size of a piece. A field is never split, so a piece can be smaller or larger. */
+  /**
+   * @param length the message's length, or Infinity if it is not known
+   * @param pieceBytes the size of a piece. A field is never split, so a piece can be smaller or larger.
+   */
   constructor(length: number, pieceBytes: number) {
     this.#unwrittenBytes = length;
     this.#pieceBytes = pieceBytes;
@@ -34,7 +37,7 @@ export class PieceWriter {
   /** Finishes the last piece, after the whole message has been written. */
   end(): void {
     assert(this.#unwrittenBytes === 0, 'a response is shorter than it was measured');
-    this.#finishPiece();
+    this.finishPiece();
   }
 
   bytes(bytes: Uint8Array): void {
@@ -52,7 +55,7 @@ export class PieceWriter {
   field(tag: number, content: Uint8Array): void {
     if (content.length > lastingBytes) {
       this.fieldStart(tag, content.length);
-      this.#finishPiece();
+      this.finishPiece();
       this.#pieces.push(content);
       this.#unwrittenBytes -= content.length;
       return;
@@ -70,7 +73,7 @@ export class PieceWriter {
   #copy(bytes: Uint8Array): void {
     this.#buffer.set(bytes, this.#at);
     this.#at += bytes.length;
-    if (this.#at === this.#buffer.length) this.#finishPiece();
+    if (this.#at === this.#buffer.length) this.finishPiece();
   }
 
   #reserve(length: number): void {
@@ -82,14 +85,14 @@ export class PieceWriter {
         this.#buffer = Buffer.allocUnsafe(before.length + length);
         this.#buffer.set(before);
       } else {
-        this.#finishPiece();
+        this.finishPiece();
         this.#buffer = Buffer.allocUnsafe(Math.min(this.#unwrittenBytes, this.#pieceBytes));
       }
     }
     this.#unwrittenBytes -= length;
   }
 
-  #finishPiece(): void {
+  finishPiece(): void {
     if (this.#at > 0) this.#pieces.push(this.#buffer.subarray(0, this.#at));
     this.#buffer = noBytes;
     this.#at = 0;

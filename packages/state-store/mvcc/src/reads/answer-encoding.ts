@@ -33,7 +33,7 @@ export type Part =
   | VersionsPart;
 
 const txnTags = { succeeded: 0x10, responses: 0x1a } as const;
-const rangeTags = { kvs: 0x12, more: 0x18, count: 0x20 } as const;
+export const rangeTags = { kvs: 0x12, more: 0x18, count: 0x20 } as const;
 /** For each kind of operation, its field in a `ResponseOp`, its type, and its field with key-value pairs. */
 const operations = {
   range: { tag: 0x0a, type: etcdserverpb.RangeResponse, versionsTag: rangeTags.kvs },

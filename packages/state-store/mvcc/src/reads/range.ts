@@ -120,17 +120,20 @@ export function withoutValue({ view, request }: RangeRead, id: KeyId, slice: Sli
   return { ...view.version(id, slice), value: noBytes };
 }
 
-/** Yields a copy of each version that a range returns, and undefined when the slice is used up. */
-export function* readVersions(read: RangeRead, slice: Slice): Generator<KeyVersion | undefined, Totals> {
+/** Returns a copy of what a range shows of a key. */
+export function copyVersion(read: RangeRead, id: KeyId, slice: Slice): KeyVersion {
+  const found = read.request.keys_only === true ? withoutValue(read, id, slice) : read.view.version(id, slice);
+  return { ...found, key: Buffer.from(found.key), value: Buffer.from(found.value) };
+}
+
+/** Yields each key that a range returns, and undefined when the slice is used up. */
+export function* readKeys(read: RangeRead, slice: Slice): Generator<KeyId | undefined, Totals> {
   const selection = selectKeys(read, slice);
   for (let step = selection.next(); ; step = selection.next()) {
     if (step.done === true) return step.value;
     const ids = step.value ?? [];
     for (let i = 0; i < ids.length; i++) {
-      const id = ids[i] as KeyId;
-      const found = read.request.keys_only === true ? withoutValue(read, id, slice) : read.view.version(id, slice);
-      slice.left -= 4 * workOf.copy(found.key.length + found.value.length);
-      yield { ...found, key: Buffer.from(found.key), value: Buffer.from(found.value) };
+      yield ids[i];
       if (slice.left <= 0) yield;
     }
     if (slice.left <= 0) yield;

@@ -10,8 +10,8 @@ import { type KeyVersion, encodeInto, encodedLength } from '../mvcc/key-value.ts
 import type { Pin } from '../mvcc/pins.ts';
 import type { Outcome } from '../requests/errors.ts';
 import { type Part, type VersionsPart, encodeTotals } from './answer-encoding.ts';
-import type { RangeRequest } from '../mvcc/view.ts';
-import { type Totals, isSorted, limitOf, selectKeys, withoutValue } from './range.ts';
+import type { RangeRead, RangeRequest } from '../mvcc/view.ts';
+import { isSorted, limitOf, selectKeys, withoutValue } from './range.ts';
 import { type Slice, endlessSlice, workOf } from '../mvcc/slice.ts';
 
 /** Returns the parts of a response that follow its header, or the reason why the request is rejected. */
@@ -24,12 +24,6 @@ const keptKeysMax = 16_384;
 export interface PinnedRead {
   readonly slice: Slice;
   readonly pin: Pin;
-}
-
-/** A range whose versions are read one by one. */
-export interface StreamedRange extends PinnedRead {
-  /** Yields undefined when the slice is used up. */
-  readonly versions: Generator<KeyVersion | undefined, Totals>;
 }
 
 export class Reading implements PinnedRead {
@@ -141,12 +135,15 @@ export class Reading implements PinnedRead {
 
   /** This is no part of the generator, which would retain the version's page while it waits for the client. */
   #writeVersion({ read, tag }: VersionsPart, id: KeyId, out: PieceWriter): void {
-    const { slice } = this;
-    const content =
-      read.request.keys_only === true ? encode(withoutValue(read, id, slice)) : read.view.bytes(id, slice);
-    out.field(tag, content);
-    slice.left -= workOf.copy(content.length);
+    out.field(tag, encodeVersion(read, id, this.slice));
   }
+}
+
+/** Returns what a range shows of a key, as an `mvccpb.KeyValue` that is valid for as long as that of `View.bytes`. */
+export function encodeVersion(read: RangeRead, id: KeyId, slice: Slice): Uint8Array {
+  const content = read.request.keys_only === true ? encode(withoutValue(read, id, slice)) : read.view.bytes(id, slice);
+  slice.left -= workOf.copy(content.length);
+  return content;
 }
 
 function inKeyOrder(request: RangeRequest): RangeRequest {

@@ -3,8 +3,8 @@
  * must hold the whole result. The number of keys per chunk doubles or halves to keep chunks near the maximum request
  * size. As in etcd 3.7, only the last chunk has `header`, `more` and `count`.
  */
-import { checkRange, toMessage, toRpcError } from '@flotilla/mvcc';
-import { type CallContext, type ResponseSink, clampInteger, etcdserverpb, type mvccpb } from '@flotilla/wire';
+import { checkRange, toRpcError } from '@flotilla/mvcc';
+import { type CallContext, type ResponseSink, clampInteger, etcdserverpb } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import { requireLeader } from './require-leader.ts';
 import { createHeaderMaker, requireAnswer } from './response-header.ts';
@@ -33,26 +33,24 @@ export async function rangeStream(
   const { response: range, revision } = requireAnswer(member.machine.store.streamRange(request, caller));
   const job = member.machine.scheduler.start(range, { context, purpose: 'read' });
   try {
-    let kvs: mvccpb.KeyValue.$Properties[] = [];
-    let bytes = 0;
     let chunkKeys = firstChunkKeys;
-    let step = range.versions.next();
-    for (; step.done !== true; step = range.versions.next()) {
-      if (!step.value) {
-        await job.pause({ isFirst: kvs.length > 0 });
+    let step = range.keys.next();
+    for (; step.done !== true; step = range.keys.next()) {
+      const { keys, bytes } = range.chunk;
+      if (step.value === undefined) {
+        await job.pause({ isFirst: keys > 0 });
         continue;
       }
       // A chunk leaves only when another key follows, because the last chunk has further fields.
-      if (kvs.length === chunkKeys || bytes > 2 * maxRequestBytes) {
-        const hasSpace = sink.write({ range_response: { kvs } });
-        chunkKeys = nextChunk(kvs.length, bytes, maxRequestBytes);
-        [kvs, bytes] = [[], 0];
+      if (keys === chunkKeys || bytes > 2 * maxRequestBytes) {
+        const hasSpace = sink.write(range.take());
+        chunkKeys = nextChunk(keys, bytes, maxRequestBytes);
         await (hasSpace ? job.pause() : job.waitForClient(sink.drained()));
       }
-      kvs.push(toMessage(step.value));
-      bytes += step.value.key.length + step.value.value.length;
+      range.add(step.value);
     }
-    sink.write({ range_response: { header: createHeaderMaker(member)(revision), kvs, ...step.value } });
+    const header = etcdserverpb.ResponseHeader.encode(createHeaderMaker(member)(revision)).finish();
+    sink.write(range.take({ header, totals: step.value }));
     sink.end();
   } finally {
     job.close();
