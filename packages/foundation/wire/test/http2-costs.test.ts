@@ -221,3 +221,18 @@ t.test(
     }
   },
 );
+
+t.test('a response goes on after it has filled its stream again at the moment of resuming', async (t) => {
+  const written: number[] = [];
+  const connection = open(t, {
+    onRequest(_, response) {
+      response.writeHead(200, {});
+      for (const piece of [1, 2, 3]) response.write(Buffer.alloc(400_000), () => written.push(piece));
+    },
+  });
+  const fields = { ':method': 'GET', ':scheme': 'http', ':path': '/', ':authority': 'a' };
+  await deliver(connection, [headers(1, fields, Flag.END_HEADERS | Flag.END_STREAM)]);
+  for (let round = 0; round < 20; round++)
+    await deliver(connection, [windowUpdate(0, 100_000), windowUpdate(1, 100_000)]);
+  t.same(written, [1, 2, 3]);
+});

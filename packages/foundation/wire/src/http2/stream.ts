@@ -335,13 +335,16 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     return false;
   }
 
-  /** Calls the receiver's `onWritable` if the stream can accept data again. Returns true if it did so. */
+  /**
+   * Calls the receiver's `onWritable` if the stream can accept data again. Returns false if the stream is still
+   * paused, or if the receiver has filled it again.
+   */
   resumeIfWritable(): boolean {
     const { budget, congested } = this.#sender;
     if (congested || this.#queuedBytes > (budget?.isTight === true ? 0 : lowWaterBytes)) return false;
     this.#paused = false;
     this.receiver?.onWritable();
-    return true;
+    return !this.#paused;
   }
 
   /** Sends one frame of the queued data. Returns false if a closed window or a congested socket prevents it. */
