@@ -1,16 +1,21 @@
 /**
- * Sends HTTP responses in pieces with backpressure, so that a socket buffers only one piece at a time. A client that
- * reads nothing for `unreadMaxMs` is disconnected.
+ * Sends HTTP responses in pieces with backpressure, so that a socket buffers at most a few pieces. A client that reads
+ * nothing for `unreadMaxMs` is disconnected.
  */
 import { once } from 'node:events';
 import { createGzip } from 'node:zlib';
 import { type Clock, markHandled } from '@flotilla/base';
 import type { HttpRequest, HttpResponse } from '@flotilla/wire';
 import { type ClientMemory, streamBufferBytes } from '../request/client-memory.ts';
-import { stepBytes } from '../request/slices.ts';
+import { nextStep, stepBytes } from '../request/slices.ts';
 import type { Answer, Body, Headers, StreamAnswer } from './exchange.ts';
 
 const pieceBytes = 2 * stepBytes;
+/**
+ * The amount that is written without waiting for the client, while memory is plentiful. A socket reports at most one
+ * `drain` in each event loop iteration, and a busy server's iterations are long.
+ */
+const aheadMaxBytes = 1024 * 1024;
 /** The time that a client has to read one piece of a response before it is disconnected. */
 const unreadMaxMs = 60_000;
 
@@ -70,7 +75,7 @@ function sendAtOnce(response: HttpResponse, body: Body): void {
   response.end(last);
 }
 
-/** Computes each piece in a step of its own, and only when the client has taken the piece before it. */
+/** Computes each piece in a step of its own, and only as fast as the client takes them. */
 async function sendPieces(
   response: HttpResponse,
   body: Body,
@@ -80,16 +85,20 @@ async function sendPieces(
   const taken = waiter(response, clock);
   const holding = memory.openPiece(() => response.destroy());
   const gzip = isGzip ? createCompressor() : undefined;
-  let sentBytes = 0;
+  let [sentBytes, aheadBytes] = [0, 0];
   try {
     await memory.nextPiece();
     for (const plain of piecesOf(body)) {
-      holding.set(plain.length + streamBufferBytes);
+      holding.set(aheadBytes + plain.length + streamBufferBytes);
       const piece = gzip ? await gzip.compress(plain) : plain;
       sentBytes += piece.length;
-      if (piece.length > 0 && !response.write(piece)) await taken('drain');
-      holding.set(0);
-      await memory.nextPiece();
+      aheadBytes = piece.length === 0 || response.write(piece) ? 0 : aheadBytes + piece.length;
+      if (aheadBytes > 0 && aheadBytes < aheadMaxBytes && memory.isPlentiful) await nextStep();
+      else {
+        if (aheadBytes > 0) await taken('drain');
+        holding.set((aheadBytes = 0));
+        await memory.nextPiece();
+      }
       if (response.destroyed) return sentBytes;
     }
     const last = await gzip?.finish();

@@ -21,6 +21,7 @@ export const stalledMs = 2_000;
 export const streamBufferBytes = 256 * 1024;
 const defaultMaxBytes = 320 * 1024 * 1024;
 const streamsShare = 1 / 5;
+const plentifulShare = 1 / 16;
 
 /** An amount of memory that its owner can be made to give up. */
 export interface Holding {
@@ -58,6 +59,11 @@ export class ClientMemory {
 
   get heldBytes(): number {
     return this.#messageBytes + this.#spares.bytes + this.#queues.bytes + this.#pieces.bytes;
+  }
+
+  /** True while the pieces take so little of their budget that a stream may send several at once. */
+  get isPlentiful(): boolean {
+    return this.#pieces.bytes < this.#streamsMaxBytes * plentifulShare;
   }
 
   fitsMessage(bytes: number): boolean {
