@@ -10,7 +10,7 @@ import https from 'node:https';
 import { errorCodeOf } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import { type Cluster, exampleManifest, flotillaCommand, runCommand } from '../../support/cluster.ts';
+import { type Cluster, exampleManifest, runCommand } from '../../support/cluster.ts';
 import { untilReady } from '../../support/objects.ts';
 import { testEtcd3 } from './etcd3.ts';
 
@@ -60,15 +60,13 @@ export async function testStoreAccess(t: Test, cluster: Cluster): Promise<void> 
   );
 
   await t.test("flotilla status lists the store's members and their leader", async (t) => {
-    let stdout = '';
-    await until(
-      'status exits with 0',
+    const stdout = await until(
       async () => {
-        const result = await runCommand(process.execPath, [flotillaCommand, 'status'], { cwd: cluster.directory });
-        stdout = result.stdout;
-        return result.code === 0;
+        const status = await cluster.flotilla('status');
+        if (status.code !== 0) throw new Error(status.stdout + status.stderr);
+        return status.stdout;
       },
-      { pauseMs: 1_000 },
+      { pauseMs: 1_000, retryOn: () => true },
     );
     t.match(stdout, '\nAll is well.\n');
     t.match(stdout, /leader/);
