@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { parseMeasurements } from '@flotilla/base/test/support/measurements';
+import { testEnvironment, withStateHome } from '#support/runner/test-environment.js';
 import type { Benchmark, BenchmarkContext, Row } from './benchmark.ts';
 import { summarizeSamples } from './statistics.ts';
 
@@ -76,13 +77,15 @@ async function checkFile(
   };
   say(file);
   const compiled = file.replace(/\btest\/(.*)\.ts$/, 'dist-test/$1.js');
-  const env = { ...process.env, SIZE: scale < 1 ? 'small' : 'full', TAP_TIMEOUT: '3600' };
+  const environment = { ...testEnvironment({ SIZE: scale < 1 ? 'small' : 'full', SEED: '1' }), TAP_TIMEOUT: '3600' };
   let output = '';
   for (let run = 0; run < runs; run++) {
-    const child = spawn(process.execPath, [compiled], { cwd: repository, env, stdio: ['ignore', 'pipe', 'inherit'] });
-    const [printed] = await Promise.all([text(child.stdout), once(child, 'exit')]);
-    if (child.exitCode !== 0) fail(`${file} printed:\n${printed}`);
-    output += printed;
+    output += await withStateHome(environment, async (env) => {
+      const child = spawn(process.execPath, [compiled], { cwd: repository, env, stdio: ['ignore', 'pipe', 'inherit'] });
+      const [printed] = await Promise.all([text(child.stdout), once(child, 'exit')]);
+      if (child.exitCode !== 0) fail(`${file} printed:\n${printed}`);
+      return printed;
+    });
   }
   return limits.flatMap(({ name, unit, of, bound }): Row[] => {
     const samples = parseMeasurements(output, name);
