@@ -452,7 +452,7 @@ export {
   recordedDirectories,
   withAnnotations,
 } from './volume/local-volume-records.ts';
-export { claimNamesOf, ephemeralClaimName } from './volume/pod-claims.ts';
+export { claimNamesOf, ephemeralClaimName, singleWriterModeOf } from './volume/pod-claims.ts';
 export {
   bindCompletedAnnotation,
   boundByControllerAnnotation,

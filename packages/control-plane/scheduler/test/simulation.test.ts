@@ -3,7 +3,7 @@
  * node and zone failures it survives.
  */
 import { fileURLToPath } from 'node:url';
-import type { KubeObject, Pod } from '@flotilla/api';
+import { type KubeObject, type Pod, bindCompletedAnnotation, everyNode, placeOnNode } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
 import { type Analysis, type Simulation, loadProfiles, simulate, buildSnapshot } from '@flotilla/scheduler';
 import t from 'tap';
@@ -193,8 +193,8 @@ t.test('the failure simulation strands the pods that their controllers would not
     {
       apiVersion: 'v1',
       kind: 'PersistentVolumeClaim',
-      metadata: { namespace: 'default', name: 'data' },
-      spec: { accessModes: [mode] },
+      metadata: { namespace: 'default', name: 'data', annotations: { [bindCompletedAnnotation]: 'yes' } },
+      spec: { accessModes: [mode], volumeName: 'data' },
     },
     owned('p', { nodeName: 'a', volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }] }),
   ];
@@ -216,6 +216,20 @@ t.test('the failure simulation strands the pods that their controllers would not
     const loss = failures.find(({ name }) => name === 'a');
     t.match(loss, { moved: 0, stranded: [{ pod: 'default/p', why }] });
   }
+  const perNode = {
+    apiVersion: 'v1',
+    kind: 'PersistentVolume',
+    metadata: { name: 'data', labels: placeOnNode(everyNode).labels },
+    spec: { claimRef: { namespace: 'default', name: 'data' } },
+  };
+  const ofSwarm = await simulated([node('a'), node('b'), perNode, ...withClaim('ReadWriteOnce')], {
+    analyses: ['failures'],
+  });
+  t.match(
+    ofSwarm.failures?.find(({ name }) => name === 'a'),
+    { moved: 1 },
+    'each node has its own directory',
+  );
   const coming = [owned('p', { nodeName: 'a' })];
   const { failures = [] } = await simulated([node('a'), node('b')], { coming, analyses: ['failures'] });
   const lost = failures.flatMap((failure) => failure.stranded);

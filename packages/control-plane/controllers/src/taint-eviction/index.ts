@@ -26,6 +26,7 @@ import {
   pods,
   requiredNodeMatcher,
   selectorMatcher,
+  singleWriterModeOf,
   tolerates,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
@@ -109,13 +110,11 @@ export const taintEvictionController: ControllerDefinition = {
  */
 function replacementGuardOf({ caches }: ControllerContext, pod: Pod): 'terminating' | 'staying' | undefined {
   if (controllerOf(pod)?.kind === 'StatefulSet') return 'terminating';
-  const modes = (pod.spec.volumes ?? []).flatMap(({ persistentVolumeClaim: source }) => {
-    const claim = source && caches.of(persistentVolumeClaims).get(`${pod.metadata.namespace}/${source.claimName}`);
-    const own = claim?.spec.accessModes ?? [];
-    return own.includes('ReadWriteMany') ? [] : own;
+  const mode = singleWriterModeOf(pod, {
+    claims: caches.of(persistentVolumeClaims),
+    volumes: caches.of(persistentVolumes),
   });
-  if (modes.includes('ReadWriteOncePod')) return 'terminating';
-  return modes.includes('ReadWriteOnce') ? 'staying' : undefined;
+  return mode && (mode === 'ReadWriteOncePod' ? 'terminating' : 'staying');
 }
 
 /** Returns true if the pod's volumes, node selector or node affinity rule out every node but its own. */

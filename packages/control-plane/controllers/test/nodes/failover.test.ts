@@ -5,6 +5,7 @@
 import {
   type Pod,
   deployments,
+  everyNode,
   isTerminating,
   nodes,
   persistentVolumeClaims,
@@ -222,13 +223,26 @@ t.test("a silent node keeps the pods that can run nowhere else, but a user's tai
 t.test('a pod with a single-writer claim stays on an unreachable node until the node is out of service', async (t) => {
   const cluster = await openCluster(t, 2);
   const { client } = cluster;
-  const modes = { once: 'ReadWriteOnce', pod: 'ReadWriteOncePod', many: 'ReadWriteMany', read: 'ReadOnlyMany' };
+  const modes = {
+    once: 'ReadWriteOnce',
+    pod: 'ReadWriteOncePod',
+    many: 'ReadWriteMany',
+    read: 'ReadOnlyMany',
+    'per-node': 'ReadWriteOnce',
+  };
+  const { labels } = placeOnNode(everyNode);
+  await client.resource(persistentVolumes).create({
+    apiVersion: 'v1',
+    kind: 'PersistentVolume',
+    metadata: { name: 'per-node', labels },
+    spec: { accessModes: ['ReadWriteOnce'], capacity: { storage: '1Gi' }, hostPath: { path: '/data' } },
+  });
   for (const [name, mode] of Object.entries(modes)) {
     await client.resource(persistentVolumeClaims).create({
       apiVersion: 'v1',
       kind: 'PersistentVolumeClaim',
       metadata: { namespace: 'default', name },
-      spec: { accessModes: [mode], resources: { requests: { storage: '1Gi' } } },
+      spec: { accessModes: [mode], resources: { requests: { storage: '1Gi' } }, volumeName: name },
     });
     const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: name } }];
     await createPod(client, name, { nodeName: 'n2', volumes });

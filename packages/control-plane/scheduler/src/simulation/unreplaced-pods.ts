@@ -8,8 +8,10 @@ import {
   type PodSpec,
   controllerOf,
   persistentVolumeClaims,
+  persistentVolumes,
   replicaSets,
   replicationControllers,
+  singleWriterModeOf,
   tolerates,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
@@ -29,23 +31,20 @@ const untilOff = 'is replaced only after you declare the machine off.';
 export function createUnreplacedCheck(snapshot: ClusterSnapshot, coming: readonly Pod[]): ExplainUnreplaced {
   const pinned = new Set(coming.filter(({ spec }) => spec.nodeName).map(keyOf));
   const claims = new Map(objectsOf(snapshot, persistentVolumeClaims).map((claim) => [keyOf(claim), claim]));
+  const volumes = new Map(objectsOf(snapshot, persistentVolumes).map((volume) => [volume.metadata.name, volume]));
   const hasPinningOwner = (pod: Pod): boolean => {
     const owner = controllerOf(pod);
     const type = [replicaSets, replicationControllers].find(({ kind }) => kind === owner?.kind);
     const found = type && snapshot.caches.get(type.plural)?.get(`${pod.metadata.namespace}/${owner?.name}`);
     return Boolean((found as Templated | undefined)?.spec?.template?.spec?.nodeName);
   };
-  const hasSingleWriterClaim = ({ metadata, spec: { volumes = [] } }: Pod): boolean =>
-    volumes.some(({ persistentVolumeClaim: source }) => {
-      const modes = (source && claims.get(`${metadata.namespace}/${source.claimName}`)?.spec.accessModes) ?? [];
-      return !modes.includes('ReadWriteMany') && modes.some((mode) => mode.startsWith('ReadWriteOnce'));
-    });
   return (pod) => {
     const owner = controllerOf(pod);
     if (!owner) return 'No controller replaces it.';
     if (pinned.has(keyOf(pod)) || hasPinningOwner(pod)) return 'Its template sets nodeName.';
     if (owner.kind === 'StatefulSet') return `A StatefulSet's pod ${untilOff}`;
-    if (hasSingleWriterClaim(pod)) return `A pod with a ReadWriteOnce or ReadWriteOncePod claim ${untilOff}`;
+    if (singleWriterModeOf(pod, { claims, volumes }))
+      return `A pod with a ReadWriteOnce or ReadWriteOncePod claim ${untilOff}`;
     const toleration = pod.spec.tolerations?.find((one) => tolerates([one], unreachable));
     return toleration && toleration.tolerationSeconds === undefined
       ? 'It tolerates an unreachable node without a time limit.'
