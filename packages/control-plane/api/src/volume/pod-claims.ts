@@ -1,6 +1,6 @@
 /**
  * Finds the PersistentVolumeClaims that a pod uses: the claims that it references by name, and the claims created for
- * its ephemeral volumes.
+ * its ephemeral volumes. Also says whether they allow only one writer.
  */
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../object.ts';
 import { everyNode } from './local-provisioner.ts';
@@ -24,7 +24,8 @@ interface Storage {
 
 /**
  * Returns the strictest access mode that forbids a pod's replacement to run beside it on another node, if there is one.
- * The replacement has its own ephemeral volumes, and its own directory of a volume that is separate on every node.
+ * Ephemeral volumes do not count, because the replacement gets new ones. ReadWriteOnce does not count for a volume that
+ * has a separate directory on every node.
  */
 export function singleWriterModeOf(
   { metadata, spec }: Pod,
