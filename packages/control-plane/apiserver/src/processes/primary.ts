@@ -67,7 +67,13 @@ export class Primary implements ProcessGroup {
     this.#own = own;
     const { fixedSize = 1 } = this.#options;
     const workers = Array.from({ length: fixedSize - 1 }, () => this.#add());
-    await Promise.all(workers.map(({ process }) => process.ready));
+    const starts = workers.map(({ process }) =>
+      process.ready.catch((error: unknown) => {
+        // A worker that was killed is replaced at the first check.
+        if (process.state !== 'ended') throw error;
+      }),
+    );
+    await Promise.all(starts);
     if (workers.length > 0) this.#watchLoad();
   }
 

@@ -13,7 +13,7 @@ import { rememberFiles } from '../../dist/server/processes.js';
 
 const gibibyte = 1024 ** 3;
 
-async function startPrimary({ cores = 8, availableBytes = 16 * gibibyte } = {}) {
+async function startPrimary({ cores = 8, availableBytes = 16 * gibibyte, fixedSize = 0, firstEnds = '' } = {}) {
   const clock = createManualClock();
   const machine = { load: 0, workersHang: false };
   const workers: { state: WorkerProcess['state']; connections: number; shed: string[]; size: number }[] = [];
@@ -34,11 +34,13 @@ async function startPrimary({ cores = 8, availableBytes = 16 * gibibyte } = {}) 
         return Promise.resolve(name === 'metrics' ? metrics : { load: machine.load, connections: worker.connections });
       },
     };
+    if (firstEnds && workers.length === 0)
+      Object.assign(worker, { state: firstEnds, ready: Promise.reject(new Error(firstEnds)) });
     workers.push(worker);
     return worker as unknown as WorkerProcess;
   };
   const primary = new Primary({
-    fixedSize: undefined,
+    fixedSize: fixedSize || undefined,
     startWorker,
     measureLoad: () => machine.load,
     capacity: () => ({ cores, availableBytes, ownBytes: gibibyte }),
@@ -128,6 +130,16 @@ t.test('a worker that has died is replaced, and one that failed to start only af
   await run(0.9, 20);
   t.equal(workers.length, 3);
 });
+
+t.test(
+  "a worker that is killed during the server's start is replaced, but its own failure fails the start",
+  async (t) => {
+    const { primary, run } = await startPrimary({ fixedSize: 3, firstEnds: 'ended' });
+    await run(0, 3);
+    t.equal(primary.size(), 3);
+    await t.rejects(startPrimary({ fixedSize: 3, firstEnds: 'failed' }), { message: 'failed' });
+  },
+);
 
 t.test('a worker that hangs gets no new connections until it answers again', async (t) => {
   const { machine, run, connect } = await startPrimary({ cores: 4 });

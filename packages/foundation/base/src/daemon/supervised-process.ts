@@ -169,6 +169,7 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
     }
     if (options.restart === false || staysDown) {
       state = 'ended';
+      if (!staysDown) settle.reject(new OperatingError('COMPONENT_FAILED', `${spec.name} ${how}`));
       onEvent({ type: 'ended', name: spec.name, how, againInMs: undefined });
       return;
     }

@@ -61,6 +61,13 @@ void t.test(
   },
 );
 
+void t.test('waiting for a process fails if it is killed while it starts, and is not to be restarted', async (t) => {
+  const { child } = supervise(t, 'kill -9 $$', { restart: false });
+  await until(() => child.state, { equals: 'ended' });
+  const outcome = await describeFailure(Promise.race([child.ready, Promise.resolve()]));
+  t.equal(outcome, 'COMPONENT_FAILED: sh was killed (SIGKILL)');
+});
+
 void t.test(
   'a supervised process that exits without a message before it is ready fails permanently, and the error names its log file',
   async (t) => {
