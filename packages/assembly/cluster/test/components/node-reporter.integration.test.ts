@@ -13,16 +13,18 @@ const isolated = onOwnMachine('nft', 'perl', 'nsenter');
 const flags = { 'cluster-dns': ['127.0.0.10'], 'cluster-domain': 'example' };
 const choice = { name: 'sandbox', rootDirectory: '/run/node' };
 
-const polling = createPollingClock();
-/** Skips the pauses between probes. No probe times out, because every target answers or refuses. */
-const clock: Clock = {
-  ...polling,
-  after: (delayMs, callback) => (delayMs > 1_000 ? { cancel: () => undefined } : polling.after(delayMs, callback)),
-};
+/** Skips the pauses between probes, and never fires a longer timer. So no probe times out: every target answers or refuses. */
+function skipPauses(pauseMs: number): Clock {
+  const polling = createPollingClock();
+  return {
+    ...polling,
+    after: (delayMs, callback) => (delayMs > pauseMs ? { cancel: () => undefined } : polling.after(delayMs, callback)),
+  };
+}
 
 function startReporter(t: Test, changes: object = {}) {
   const nodeResolver = () => ({ servers: ['127.0.0.53'] });
-  const options = { choice, network: {}, runtime: {}, nodeResolver, flags, clock, ...changes };
+  const options = { choice, network: {}, runtime: {}, nodeResolver, flags, clock: skipPauses(250), ...changes };
   const { report, close } = startNodeReporter(options as never);
   t.teardown(close);
   return (query = '') => report(new URLSearchParams(`${query}&timeoutMs=180000`)) as Promise<NodeReport>;
@@ -82,7 +84,8 @@ void t.test(
         const [responseCode, answerCount] = isKnown ? [0, 1] : [2, 0];
         query.writeUInt8(responseCode, 3);
         query.writeUInt16BE(answerCount, 6);
-        dns.send(query, port, address);
+        // The delay shows that no limit on an answer is skipped along with the pauses.
+        setTimeout(() => dns.send(query, port, address), 20);
       });
       t.teardown(() => void dns.close());
       await once(dns.bind(53, host), 'listening');
@@ -108,7 +111,7 @@ void t.test(
 
 void t.test('with the parameter connect, the report has only the state of the given ports', isolated, async (t) => {
   const { host } = new URL((await serveHttp(t, () => undefined)).server);
-  t.match(await startReporter(t)(`connect=${host},127.0.0.1:1`), {
+  t.match(await startReporter(t, { clock: skipPauses(500) })(`connect=${host},127.0.0.1:1`), {
     disks: undefined,
     bound: [host],
     failures: [{ target: /:1$/ }],
