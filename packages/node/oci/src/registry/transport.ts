@@ -26,6 +26,7 @@ import {
   dialTcp,
   sleep,
   timeoutSignal,
+  unlessAborted,
   countInterimResponses,
 } from '@flotilla/base';
 import type { Dispatcher } from 'undici';
@@ -131,6 +132,13 @@ async function checkProxied(url: URL, reach: Reach, gatewaySocket: string | unde
 export function createTransport(options: TransportOptions): Transport {
   const { env, clock, idleTimeoutMs = 300_000 } = options;
   const open = createConnector(options);
+  /** The connections that are still being opened, which their agent can't close yet. */
+  const opening = new Set<AbortController>();
+  const openUntilClosed = (url: URL, reach: Reach): Promise<Socket> => {
+    const attempt = new AbortController();
+    opening.add(attempt);
+    return open(url, reach, attempt.signal).finally(() => opening.delete(attempt));
+  };
   /**
    * One HTTP agent for each address restriction, so that a pooled connection is never reused under a different
    * restriction.
@@ -149,7 +157,7 @@ export function createTransport(options: TransportOptions): Transport {
         headersTimeout: idleTimeoutMs,
         bodyTimeout: idleTimeoutMs,
         connect: ({ protocol, host }, done) =>
-          void open(new URL(`${protocol}//${host}`), reach).then(
+          void openUntilClosed(new URL(`${protocol}//${host}`), reach).then(
             (socket) => done(null, socket),
             (error: Error) => done(error, null),
           ),
@@ -199,13 +207,16 @@ export function createTransport(options: TransportOptions): Transport {
       if (known && known.untilMs > clock.monotonicMs()) throw known.error;
       silent.delete(origin);
       try {
-        return await sendWithRetries(request);
+        // undici notices an abort only once it has a connection.
+        return await unlessAborted(sendWithRetries(request), request.signal);
       } catch (error) {
+        request.signal.throwIfAborted();
         if (errorCodeOf(error) === 'ETIMEDOUT') silent.set(origin, { untilMs: clock.monotonicMs() + silentMs, error });
         throw error;
       }
     },
     async close() {
+      for (const attempt of opening) attempt.abort();
       for (const agent of agents.values()) await agent.destroy();
       agents.clear();
     },
@@ -244,8 +255,9 @@ function createConnector({ tlsOf, gatewaySocket, env }: TransportOptions) {
     }
   };
 
-  return async (url: URL, reach: Reach): Promise<Socket> => {
-    const signal = timeoutSignal(connectTimeoutMs);
+  return async (url: URL, reach: Reach, closed: AbortSignal): Promise<Socket> => {
+    const timeout = timeoutSignal(connectTimeoutMs);
+    const signal = AbortSignal.any([timeout, closed]);
     const proxy = url.protocol === 'https:' ? proxyFor(url, env) : undefined;
     try {
       if (!proxy) return await secure(await dial(url, reach, signal), url, signal);
@@ -253,7 +265,7 @@ function createConnector({ tlsOf, gatewaySocket, env }: TransportOptions) {
       const toProxy = await secure(await dial(proxy, 'any', signal), proxy, signal);
       return await secure(await openTunnel(toProxy, { to: url, headers: proxyHeaders(proxy), signal }), url, signal);
     } catch (error) {
-      if (!signal.aborted) throw error;
+      if (!timeout.aborted) throw error;
       throw Object.assign(new Error('the connection timed out', { cause: error }), { code: 'ETIMEDOUT' });
     }
   };
