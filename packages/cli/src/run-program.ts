@@ -69,7 +69,9 @@ export async function runCommand(args: readonly string[], context: ProgramContex
   try {
     if (!row) (await import('./kubectl-hint.ts')).refuseForeignCommand(args, env);
     const words = row && command ? [row.name, ...(await rewriteArguments(row, command, args.slice(1)))] : args;
-    await unlessAborted(program.parseAsync(words, { from: 'user' }), sendsRequests ? timedOut : undefined);
+    // `logs` has no --timeout, but like kubectl's other verbs it has nothing to clean up.
+    const isAbandonable = sendsRequests || row?.isKubectlVerb === true;
+    await unlessAborted(program.parseAsync(words, { from: 'user' }), isAbandonable ? limited.signal : undefined);
     timedOut.throwIfAborted();
     return 0;
   } catch (thrown) {

@@ -1,5 +1,6 @@
 /** Contains the flags and helper functions that the subcommands of `flotilla compose` share. */
 import { type Command, CommanderError, InvalidArgumentError, Option } from 'commander';
+import { unlessAborted } from '@flotilla/base';
 import { withDryRunMark } from '@flotilla/compose/commands/session/dry-run';
 import { simulateImages } from '@flotilla/compose/commands/images/simulated-images';
 import { type Invocation, type ProjectFlags, withoutProgress } from '@flotilla/compose/commands/session/load';
@@ -91,6 +92,9 @@ export const hiddenOption = (flags: string): Option => new Option(flags).hideHel
 /** Returns the flag that overrides `COMPOSE_REMOVE_ORPHANS`. */
 export const keepOrphansOption = (): Option => hiddenOption('--remove-orphans=false').implies({ removeOrphans: false });
 
+/** Unless they follow, these subcommands print once and have nothing to clean up, so Ctrl-C abandons their requests. */
+const queries = new Set(['images', 'logs', 'port', 'ps', 'top']);
+
 export function createComposeActions(
   group: Command,
   { screen, env, signal, waits, forwardSignals }: ProgramContext,
@@ -128,7 +132,8 @@ export function createComposeActions(
         { ...invocation(services), ...cluster, ...(forwardSignals && { forwardSignals }) },
         (session) => {
           chosen = session.choice;
-          return run(session);
+          const isQuery = queries.has(group.args[0] ?? '') && !('follow' in flags);
+          return unlessAborted(run(session), isQuery ? signal : undefined);
         },
       );
       if (code) throw new CommanderError(code, 'compose.exit', '');

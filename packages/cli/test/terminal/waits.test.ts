@@ -1,12 +1,12 @@
 /** Tests the "still waiting" lines that a command prints, and the `--timeout` flag. */
-import { failure, flotilla } from '../support/flotilla.ts';
+import { failure, flotilla, start } from '../support/flotilla.ts';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { type AddressInfo, type Socket, createServer } from 'node:net';
 import { join } from 'node:path';
 import { createManualClock } from '@flotilla/base';
 import type { Command } from 'commander';
-import t from 'tap';
+import t, { type Test } from 'tap';
 
 const { createProgram } = await import('../../dist/program.js');
 const { createCommandWaits } = await import('../../dist/terminal/waits.js');
@@ -92,27 +92,33 @@ void t.test('only commands that never wait, or that run until they are stopped, 
   t.match(await flotilla('get pods --timeout 0'), { code: 1, stderr: /Give a duration above 0/ });
 });
 
+/** Starts a server that accepts connections and never responds, and writes a kubeconfig for it. */
+async function startSilentServer(t: Test) {
+  const sockets: Socket[] = [];
+  const server = createServer((socket) => void sockets.push(socket.resume())).listen(0, '127.0.0.1');
+  t.teardown(() => {
+    server.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  await once(server, 'listening');
+  const kubeconfig = join(t.testdir(), 'kubeconfig');
+  const cluster = { server: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
+  writeFileSync(
+    kubeconfig,
+    JSON.stringify({
+      clusters: [{ name: 'a', cluster }],
+      users: [{ name: 'a', user: { token: 'a' } }],
+      contexts: [{ name: 'a', context: { cluster: 'a', user: 'a' } }],
+      'current-context': 'a',
+    }),
+  );
+  return { server, kubeconfig };
+}
+
 void t.test(
   'commands fail when --timeout expires if the API server accepts connections but never responds',
   async (t) => {
-    const sockets: Socket[] = [];
-    const server = createServer((socket) => void sockets.push(socket.resume())).listen(0, '127.0.0.1');
-    t.teardown(() => {
-      server.close();
-      for (const socket of sockets) socket.destroy();
-    });
-    await once(server, 'listening');
-    const kubeconfig = join(t.testdir(), 'kubeconfig');
-    const cluster = { server: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
-    writeFileSync(
-      kubeconfig,
-      JSON.stringify({
-        clusters: [{ name: 'a', cluster }],
-        users: [{ name: 'a', user: { token: 'a' } }],
-        contexts: [{ name: 'a', context: { cluster: 'a', user: 'a' } }],
-        'current-context': 'a',
-      }),
-    );
+    const { kubeconfig } = await startSilentServer(t);
     for (const line of [
       'get pods',
       'token create',
@@ -123,6 +129,22 @@ void t.test(
     ]) {
       const args = [...line.split(' '), '--kubeconfig', kubeconfig, '--timeout', '300ms'];
       t.match(await failure(args), /^timed out after 0\.3 s: /, line);
+    }
+  },
+);
+
+void t.test(
+  'the first Ctrl-C ends a command that has nothing to clean up, although the server is silent',
+  async (t) => {
+    const { server, kubeconfig } = await startSilentServer(t);
+    const file = join(t.testdirName, 'compose.yaml');
+    writeFileSync(file, 'name: shop\nservices: { web: { image: web } }');
+    const compose = ['ps', 'top', 'images', 'port web 80', 'logs'].map((words) => `compose -f FILE ${words}`);
+    for (const line of ['get pods', 'delete pod a', 'logs a', 'url', 'token list', 'clusters list', ...compose]) {
+      const words = line.split(' ').map((word) => (word === 'FILE' ? file : word));
+      const command = start([...words, '--kubeconfig', kubeconfig]);
+      await once(server, 'connection');
+      t.equal((await command.pressCtrlC()).code, 130, line);
     }
   },
 );
