@@ -73,9 +73,12 @@ export function createCaller(options: CallerOptions): Caller {
     async call(call) {
       const { limits } = call;
       const repeatable = call.repeatable || limits?.isRepeatable === true;
-      const deadlineMs = clock.monotonicMs() + (limits?.timeoutMs ?? options.timeoutMs);
+      const timeoutMs = limits?.timeoutMs ?? options.timeoutMs;
+      const deadlineMs = clock.monotonicMs() + timeoutMs;
       const leftMs = (): number => deadlineMs - clock.monotonicMs();
       let backoff: Backoff | undefined;
+      /** The failure that used up most of the time. It says more than the timeout of an attempt that got only the rest. */
+      let lasting: RpcError | undefined;
       for (let attempts = 1; ; attempts++) {
         const endpoint = endpoints.current();
         try {
@@ -95,8 +98,10 @@ export function createCaller(options: CallerOptions): Caller {
           // Back off only after each full round of endpoints.
           backoff ??= createBackoff({ initialMs: 20, maxMs: 250 }, randomness);
           const pauseMs = attempts % endpoints.all.length === 0 ? backoff.nextMs() : 0;
-          if (pauseMs >= leftMs()) throw verdict(error, repeatable);
+          const failure = error.status === StatusCode.DEADLINE_EXCEEDED ? (lasting ?? error) : error;
+          if (pauseMs >= leftMs()) throw verdict(failure, repeatable);
           if (pauseMs > 0) await sleep(clock, pauseMs, limits?.signal);
+          if (leftMs() < timeoutMs / 2) lasting = failure;
         }
       }
     },
