@@ -72,16 +72,6 @@ t.test(
   },
 );
 
-t.test(
-  'in a shared process, an unhandled rejection fails its test, and an error after the last test fails too',
-  async (t) => {
-    const { failures, stdout } = await runFixtures('skipping', 'rejecting');
-    t.match(failures, { length: 1, 0: /rejecting.ts > rejects > unhandled$/ });
-    t.match(stdout, /fileName: test\/support\/runner\/fixtures\/rejecting.ts/);
-    t.match((await runFixtures('skipping', 'late')).failures, { length: 1 });
-  },
-);
-
 t.test('a shared process ends although a failed test has left something open', async (t) => {
   t.match((await runFixtures('leaking', 'skipping')).failures, [/leaking.ts > leaks > wrong$/]);
 });

@@ -7,7 +7,7 @@
  */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { root } from './light-tap.ts';
+import root from 'tap';
 import { compiledPath, root as repository } from './suites.ts';
 
 const perFile = ['test', 'before', 'beforeEach', 'afterEach', 'teardown', 'testdir', 'intercept', 'capture'] as const;
