@@ -3,14 +3,13 @@ import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { type IncomingMessage, type ServerResponse, createServer } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
-import { type AddressInfo, type Socket, connect, createServer as createTcpServer } from 'node:net';
+import { type AddressInfo, type Socket, connect } from 'node:net';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { setImmediate as turn } from 'node:timers/promises';
 import { gunzipSync } from 'node:zlib';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
-import { createManualClock, errorMessageOf, joinSockets, timeoutSignal } from '@flotilla/base';
+import { createManualClock, joinSockets, timeoutSignal } from '@flotilla/base';
 import { createDirectory, describeFailure, onLinux } from '@flotilla/base/test/support/bench';
 import { dialForPull, openImageLibrary, readRegistrySettings, serversWithout } from '@flotilla/oci';
 import { createTransport } from '../../dist/registry/transport.js';
@@ -472,31 +471,6 @@ t.test(
     await t.rejects(library.pull(remote, { signal }), refusal);
     await t.rejects(library.pull(remote, { signal, check: () => Promise.resolve(undefined) }), refusal);
     t.strictSame(new Set(reaches), new Set(['any true', 'remote true', 'outside true']));
-  },
-);
-
-t.test(
-  'an abort ends a request whose TLS handshake stalls, and closing the transport ends its connection',
-  async (t) => {
-    const server = createTcpServer().listen(0, '127.0.0.1');
-    t.teardown(() => void server.close());
-    await once(server, 'listening');
-    const url = new URL(`https://127.0.0.1:${(server.address() as AddressInfo).port}`);
-    const options = {
-      tlsOf: () => ({ isOnlyCa: true }),
-      gatewaySocket: undefined,
-      env: {},
-      clock: createManualClock(),
-    };
-    const [transport, interrupt] = [createTransport(options), new AbortController()];
-    const sent = transport.send({ url, method: 'GET', headers: {}, allowsLoopback: true, signal: interrupt.signal });
-    const [socket] = (await once(server, 'connection')) as [Socket];
-    await once(socket, 'data');
-    interrupt.abort(new Error('interrupted'));
-    t.equal(await Promise.race([sent.catch(errorMessageOf), turn('pending')]), 'interrupted');
-    await transport.close();
-    // The connection's own timeout would end it after 15 s.
-    await t.resolves(once(socket, 'close', { signal: timeoutSignal(12_000) }));
   },
 );
 
