@@ -17,8 +17,9 @@ export type Flags = Readonly<Record<string, unknown>>;
 /** The properties in which a subcommand may differ from its command. */
 export interface CommandProperties {
   /**
-   * What `--timeout` does. A command that only sends requests has nothing to roll back, and is abandoned, as it is by
-   * Ctrl-C. One that is interrupted cleans up first. Default: there is no such flag, unless the command defines its own.
+   * What `--timeout` does. A command that only sends requests has nothing to roll back, and is abandoned. One that is
+   * interrupted cleans up first. Ctrl-C has the same effect.
+   * Default: there is no such flag, unless the command defines its own.
    */
   readonly timeout?: 'abandon' | 'interrupt' | undefined;
   /**

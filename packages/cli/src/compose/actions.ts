@@ -92,7 +92,7 @@ export const hiddenOption = (flags: string): Option => new Option(flags).hideHel
 /** Returns the flag that overrides `COMPOSE_REMOVE_ORPHANS`. */
 export const keepOrphansOption = (): Option => hiddenOption('--remove-orphans=false').implies({ removeOrphans: false });
 
-/** Unless they follow, these subcommands print once and have nothing to clean up, so Ctrl-C abandons their requests. */
+/** Ctrl-C abandons these subcommands, which only read. The exception is `logs --follow`, which ends normally. */
 const queries = new Set(['images', 'logs', 'port', 'ps', 'top']);
 
 export function createComposeActions(

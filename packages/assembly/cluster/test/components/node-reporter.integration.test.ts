@@ -84,7 +84,7 @@ void t.test(
         const [responseCode, answerCount] = isKnown ? [0, 1] : [2, 0];
         query.writeUInt8(responseCode, 3);
         query.writeUInt16BE(answerCount, 6);
-        // The delay shows that no limit on an answer is skipped along with the pauses.
+        // A delayed answer fails the test if the clock shortens a probe's timeout.
         setTimeout(() => dns.send(query, port, address), 20);
       });
       t.teardown(() => void dns.close());
