@@ -5,7 +5,7 @@ import { createReadStream, readFileSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import { type Descriptor, manifestTypes, parseDocument } from './format/manifest.ts';
 import { blockBytes, formatHeader, newHeader, blockPadding, tarTypes } from './layers/tar.ts';
-import type { ImageStore } from './store/image-store.ts';
+import { type ImageStore, checkLayers } from './store/image-store.ts';
 
 export interface ArchivedImage {
   /** The image's canonical reference, such as `docker.io/library/nginx:latest`. */
@@ -23,6 +23,7 @@ export async function* writeArchive(store: ImageStore, images: readonly Archived
     const descriptor = { mediaType, digest, size: bytes.length, annotations: { 'io.containerd.image.name': name } };
     return { name, descriptor, ...stored.manifest };
   });
+  for (const image of found) await checkLayers(store, image.name, image);
   const documents = {
     'oci-layout': { imageLayoutVersion: '1.0.0' },
     'index.json': { schemaVersion: 2, manifests: found.map(({ descriptor }) => descriptor) },

@@ -10,11 +10,12 @@ import { pipeline } from 'node:stream/promises';
 import { type Clock, OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
 import { identifyChild, removeTree } from '@flotilla/linux';
 import { extract } from 'tar-stream';
-import { writeWithBackpressure, readArchive } from './layers/streams.ts';
-import { commitDraft, draftPath } from './store/drafts.ts';
+import { detectLayerMediaType, writeWithBackpressure, readArchive } from './layers/streams.ts';
+import { digestOfStream } from './store/blobs.ts';
+import { draftPath } from './store/drafts.ts';
 import { parseImageConfig } from './format/image-config.ts';
 import { formatImageName, parseImageName } from './format/image-name.ts';
-import { type ImageRecord, type ImageStore, storedImage } from './store/image-store.ts';
+import { type ImageRecord, type ImageStore, blobDigestsOf, storedImage } from './store/image-store.ts';
 import {
   type Descriptor,
   type Manifest,
@@ -39,10 +40,15 @@ export interface LoadOptions {
   readonly clock: Clock;
 }
 
-/**
- * Maps each path in the archive to the unpacked file on disk with its digest, or to the target if the member is a link.
- */
-type Members = ReadonlyMap<string, { readonly path: string; readonly digest: string } | { readonly link: string }>;
+interface UnpackedFile {
+  readonly path: string;
+  readonly digest: string;
+}
+
+type Member = UnpackedFile | { readonly link: string };
+
+/** Maps each path in the archive to its file on disk, or to the target of a symbolic link. As in tar, the last one wins. */
+type Members = ReadonlyMap<string, Member>;
 
 interface FoundImage {
   readonly manifest: Manifest;
@@ -50,6 +56,8 @@ interface FoundImage {
   /** The digest of the multi-platform index from which the manifest was chosen, if any. */
   readonly index?: string;
   readonly names: readonly string[];
+  /** True if the archive has no manifest, so that only the config says what the layers should contain. */
+  readonly isGenerated?: true;
 }
 
 /**
@@ -69,30 +77,28 @@ export async function loadImages(
     const path = await toRegularFile(source, draft);
     const members = await unpackMembers({ path, file }, draft);
     const images = imagesOf(members, platform);
-    const digests = [...members.values()].flatMap((member) => ('digest' in member ? [member.digest] : []));
+    const files = new Map(
+      [...members.values()].flatMap((one) => ('digest' in one ? [[one.digest, one] as const] : [])),
+    );
     const release = store.hold({
       holder,
-      blobs: [...digests, ...images.map(({ bytes }) => sha256Digest(bytes))],
+      blobs: [...files.keys(), ...images.map(({ bytes }) => sha256Digest(bytes))],
       layers: [],
     });
     try {
       // Deduplicate by name, because an index lists an image once for each of its names.
       const records = new Map<string, ImageRecord>();
-      for (const { manifest, bytes, index, names } of images) {
+      for (const image of images) {
+        const { manifest, bytes, index, names } = image;
         const called = names.length === 0 && name !== undefined ? [name] : names;
         if (called.length === 0)
           throw new OperatingError('IMAGE_NAME_INVALID', `${file} names no image: give it a name`);
         const full = called.map((one) => formatImageName(parseImageName(one)));
-        const blobs = [manifest.config, ...manifest.layers];
-        for (const blob of blobs) await keepBlob(store, blob, members);
-        const { id } = storedImage(
-          manifest,
-          parseImageConfig(readDocument(store.blobPath(manifest.config.digest), 'config')),
-        );
-        const size = blobs.reduce((sum, blob) => sum + blob.size, 0);
+        const id = await verifyImage(image, { store, files });
+        const size = [manifest.config, ...manifest.layers].reduce((sum, blob) => sum + blob.size, 0);
         const record = {
           id,
-          manifest: await store.writeBlob(bytes),
+          manifest: sha256Digest(bytes),
           index,
           size,
           isPulled: false,
@@ -100,6 +106,10 @@ export async function loadImages(
         };
         for (const one of full) records.set(one, { ...record, name: one });
       }
+      // A copy that the store already has is replaced, because it may be damaged.
+      const needed = new Set(images.flatMap(({ manifest }) => blobDigestsOf(manifest)));
+      for (const one of files.values()) if (needed.has(one.digest)) await store.addBlob(one);
+      for (const { bytes } of images) await store.writeBlob(bytes);
       for (const record of records.values()) await store.name(record);
       return [...records.values()];
     } finally {
@@ -129,19 +139,24 @@ async function unpackMembers(
   { path: from, file }: { readonly path: string; readonly file: string },
   directory: string,
 ): Promise<Members> {
-  const members = new Map<string, { path: string; digest: string } | { link: string }>();
+  const members = new Map<string, Member>();
+  let fileCount = 0;
   const archive = extract();
   const listing = (async () => {
     for await (const entry of archive) {
       const { name, type, linkname } = entry.header;
       const inside = posix.join('/', name).slice(1);
       if (type === 'symlink') members.set(inside, { link: posix.join('/', posix.dirname(inside), linkname).slice(1) });
-      else if (type === 'link') members.set(inside, { link: posix.join('/', linkname).slice(1) });
+      if (type === 'link') {
+        // A hard link keeps the content that its target has now. For a repeated argument, tar links a path to itself.
+        const link = posix.join('/', linkname).slice(1);
+        members.set(inside, members.get(link) ?? { link });
+      }
       if (type !== 'file') {
         entry.resume();
         continue;
       }
-      const path = join(directory, String(members.size));
+      const path = join(directory, String(fileCount++));
       const hash = createHash('sha256');
       await pipeline(
         Readable.from(entry as AsyncIterable<Buffer>),
@@ -174,8 +189,8 @@ function tapInto(hash: { update(chunk: Buffer): unknown }) {
   };
 }
 
-function memberAt(members: Members, path: string): { readonly path: string; readonly digest: string } | undefined {
-  const member = members.get(path);
+function memberAt(members: Members, path: string): UnpackedFile | undefined {
+  const member = members.get(posix.join('/', path).slice(1));
   // Follow a link, because older Docker archives store a shared layer once and link to it from other images.
   const target = member && 'link' in member ? members.get(member.link) : member;
   return target && 'path' in target ? target : undefined;
@@ -261,7 +276,7 @@ function imagesOfDocker(members: Members, document: Uint8Array): readonly FoundI
       layers: layers.map((layer) => describe(layer, layerTypes.plain)),
     };
     const bytes = Buffer.from(JSON.stringify(manifest));
-    return { manifest: parseManifest(bytes) as Manifest, bytes, names };
+    return { manifest: parseManifest(bytes) as Manifest, bytes, names, isGenerated: true };
   });
 }
 
@@ -282,10 +297,39 @@ function dockerEntries(document: Uint8Array): readonly DockerEntry[] {
   });
 }
 
-async function keepBlob(store: ImageStore, blob: Descriptor, members: Members): Promise<void> {
-  if (store.hasBlob(blob)) return;
-  const { digest } = blob;
-  const member = [...members.values()].find((one) => 'digest' in one && one.digest === digest);
-  if (!member || !('path' in member)) throw unusableImageError(`its blob ${digest} is missing`);
-  await commitDraft(member.path, store.blobPath(digest));
+interface BlobSources {
+  readonly store: ImageStore;
+  /** The archive's files, by digest. */
+  readonly files: ReadonlyMap<string, UnpackedFile>;
+}
+
+/** Checks that an image is complete and consistent, and returns its ID. It changes nothing in the store. */
+async function verifyImage({ manifest, isGenerated }: FoundImage, sources: BlobSources): Promise<string> {
+  const configPath = await locateBlob(manifest.config, sources);
+  const { id, config } = storedImage(manifest, parseImageConfig(readDocument(configPath, 'config')));
+  for (const [index, layer] of manifest.layers.entries()) {
+    const path = await locateBlob(layer, sources);
+    if (!isGenerated) continue;
+    const found = detectLayerMediaType(path) === layerTypes.plain ? layer.digest : await diffIdOf(path);
+    if (found !== config.diffIds[index])
+      throw unusableImageError(`a layer has the digest ${found}, but the image config says ${config.diffIds[index]}`);
+  }
+  return id;
+}
+
+/** Returns the path of a sound copy of a blob. An archive may leave out a blob that the store has. */
+async function locateBlob({ digest, size }: Descriptor, { store, files }: BlobSources): Promise<string> {
+  const path = files.get(digest)?.path;
+  const found = path === undefined ? await store.verifiedSizeOf(digest) : statSync(path).size;
+  if (found === undefined) throw unusableImageError(`its blob ${digest} is missing`);
+  if (found !== size) throw unusableImageError(`its blob ${digest} has ${found} bytes, but its manifest says ${size}`);
+  return path ?? store.blobPath(digest);
+}
+
+async function diffIdOf(layer: string): Promise<string> {
+  try {
+    return await digestOfStream(readArchive(layer));
+  } catch (error) {
+    throw unusableImageError(`a layer can't be decompressed: ${errorMessageOf(error)}`, error);
+  }
 }

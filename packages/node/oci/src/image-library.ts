@@ -12,6 +12,7 @@ import { writeArchive } from './archive-writer.ts';
 import { pushImage, type PushRequest } from './registry/push.ts';
 import { type LocatedImage, type UseImage, locateImage, pullImage } from './registry/pull.ts';
 import {
+  checkLayers,
   isLocalTag,
   openImageStore,
   type ImageRecord,
@@ -200,6 +201,7 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
     async push(image, options) {
       const name = parseTag(image);
       const { record, stored } = requireImage(store, image);
+      await checkLayers(store, record.name, stored.manifest);
       const request = { ...options, name, tag: name.version.tag };
       return pushImage({ store, registry, image: stored, digest: record.manifest }, request);
     },

@@ -1,12 +1,12 @@
 /** Builds an image from a Dockerfile, into the image store. */
-import { statSync } from 'node:fs';
+import { rmSync, statSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { type Clock, OperatingError, endAll } from '@flotilla/base';
 import { formatImageName, parseTag } from '../format/image-name.ts';
 import { sha256Digest } from '../format/manifest.ts';
 import { type ImageLibrary, platform } from '../image-library.ts';
 import { createUnpacker } from '../layers/unpacking.ts';
-import { blobDigestsOf } from '../store/image-store.ts';
+import { blobDigestsOf, findDamagedLayers } from '../store/image-store.ts';
 import { type Dockerfile, type StageSource, parseDockerfile } from './dockerfile/parser.ts';
 import { instructionError } from './dockerfile/words.ts';
 import { memoize, openContext, readBuildFile } from './files/context.ts';
@@ -111,6 +111,7 @@ export async function build(request: BuildRequest, options: BuildOptions): Promi
         const { image: name = written, isLocal } =
           request.imageContexts?.get(written) ?? request.imageContexts?.get(written.replace(/:latest$/, '')) ?? {};
         const progress = beginStep(`FROM ${name}`);
+        await discardDamagedLayers(library, name);
         await options.provideImage(name, { pull: request.pull === true && !isLocal });
         const stored = library.find(name)?.stored;
         if (stored) cache.hold({ blobs: blobDigestsOf(stored.manifest) });
@@ -194,4 +195,11 @@ async function commit(stage: Stage, { library, tags, cache, progress, clock }: C
   }
   progress.done();
   return { id, names };
+}
+
+/** A step would copy damaged bytes into a new layer. Without the layer, the image counts as absent and is pulled again. */
+async function discardDamagedLayers({ store, find }: ImageLibrary, name: string): Promise<void> {
+  const manifest = find(name)?.stored.manifest;
+  for (const digest of manifest ? await findDamagedLayers(store, manifest) : [])
+    rmSync(store.blobPath(digest), { force: true });
 }

@@ -125,7 +125,7 @@ async function findOrMake(
   const inputs = [];
   for (const input of step.inputs) if (inputs.push(input) % inputsPerTurn === 0) await checkpoint(signal);
   const key = hashCacheKey([stage.layers.map(({ digest }) => digest), hashCacheKey(inputs)]);
-  const known = options.noCache ? undefined : cache.find(key);
+  const known = options.noCache ? undefined : await cache.find(key);
   if (known) {
     progress.cached();
     return known;

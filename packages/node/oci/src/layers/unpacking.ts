@@ -18,6 +18,7 @@ import {
   toolEnvironment,
   writeJson,
 } from '@flotilla/linux';
+import { digestOfStream } from '../store/blobs.ts';
 import { commitDraft, draftPath, draftPollMs, isBeingMade } from '../store/drafts.ts';
 import { checkSpace, spaceGuard, freeBytes, NoSpaceError } from '../store/free-space.ts';
 import { type ImageStore, type LayerSummary, type StoredImage, isSummary, layerSummary } from '../store/image-store.ts';
@@ -103,7 +104,7 @@ export function createUnpacker({ store, users, keptIds, recordsOwners = false, c
         recordsOwners,
       });
     } catch (error) {
-      if (existsSync(blob) && (await digestOfFile(blob)) === digest) throw error;
+      if (existsSync(blob) && (await digestOfStream(createReadStream(blob))) === digest) throw error;
       // The blob itself is damaged. Removing it makes the image count as absent, so the kubelet pulls it again.
       rmSync(blob, { force: true });
       throw unusableImageError(`its layer ${digest} was damaged on disk; it must be pulled or loaded again`, error);
@@ -168,12 +169,6 @@ async function surveyOf(path: string, users: UserNamespace): Promise<{ bytes: nu
   let [count, bytes] = [0, 0];
   for await (const size of splitStream(child.stdout, '\n')) [count, bytes] = [count + 1, bytes + Number(size)];
   return { bytes, fingerprint: `${count}/${bytes}` };
-}
-
-async function digestOfFile(path: string): Promise<string> {
-  const hash = createHash('sha256');
-  for await (const chunk of createReadStream(path) as AsyncIterable<Buffer>) hash.update(chunk);
-  return `sha256:${hash.digest('hex')}`;
 }
 
 interface LayerOnDisk {

@@ -5,7 +5,7 @@
 import { createHash, type Hash } from 'node:crypto';
 import { closeSync, createReadStream, openSync, rmSync, statSync, writeSync } from 'node:fs';
 import { OperatingError, countSpentBytes, errorCodeOf, errorMessageOf, sleep, type Clock } from '@flotilla/base';
-import { commitDraft, draftPath, draftPollMs, isBeingMade, releaseDraft, takeOverDraft } from '../store/drafts.ts';
+import { draftPath, draftPollMs, isBeingMade, releaseDraft, takeOverDraft } from '../store/drafts.ts';
 import { NoSpaceError, checkSpace, spaceGuard } from '../store/free-space.ts';
 import type { ImageStore } from '../store/image-store.ts';
 import type { Descriptor } from '../format/manifest.ts';
@@ -28,18 +28,20 @@ const retryMs = 250;
 const sharedWaitMs = 60_000;
 
 /**
- * Downloads a blob into the store, unless the store already has it.
+ * Downloads a blob into the store, unless the store already has a sound copy.
  * @throws OperatingError `IMAGE_PULL_FAILED` or `REGISTRY_UNAVAILABLE` if the download fails
  */
 export async function downloadBlob(store: ImageStore, blob: Descriptor, source: BlobSource): Promise<void> {
   const path = store.blobPath(blob.digest);
   const { signal } = source.request;
+  const isStored = async (): Promise<boolean> => (await store.verifiedSizeOf(blob.digest)) === blob.size;
+  const isDamaged = store.hasBlob(blob) && !(await isStored());
   for (let waitedMs = 0; waitedMs < sharedWaitMs && !signal.aborted && isBeingMade(path); waitedMs += draftPollMs) {
-    if (store.hasBlob(blob)) break;
+    if (!isDamaged && store.hasBlob(blob)) break;
     await sleep(source.clock, draftPollMs, signal);
   }
   signal.throwIfAborted();
-  if (store.hasBlob(blob)) return;
+  if (store.hasBlob(blob) && (await isStored())) return;
   const resumed = takeOverDraft(path);
   const draft = resumed ?? draftPath(path);
   const file = openSync(draft, 'a', 0o600);
@@ -59,7 +61,7 @@ export async function downloadBlob(store: ImageStore, blob: Descriptor, source: 
     closeSync(file);
   }
   // Check the size too, because a resumed file from an earlier pull may be longer than this manifest declares.
-  if (found === blob.digest && statSync(draft).size === blob.size) return commitDraft(draft, path);
+  if (found === blob.digest && statSync(draft).size === blob.size) return store.addBlob({ path: draft, digest: found });
   rmSync(draft);
   // If a resumed download has the wrong digest, download it again from the start, because a power loss may have damaged
   // the earlier part.

@@ -46,9 +46,9 @@ const routes: Readonly<Record<string, (call: Call) => Answer | Promise<Answer>>>
   async 'PUT manifests'(call) {
     return created(call, 'manifests', await putManifest(call, nameOf(call), await readManifest(call)));
   },
-  'GET blobs'({ store, uploads, reference: digest }) {
+  async 'GET blobs'({ store, uploads, reference: digest }) {
     // Protect the blob from garbage collection, because a pushing client does not upload a blob that it has found here.
-    const size = uploads.holdIfPresent(digest);
+    const size = await uploads.holdIfPresent(digest);
     if (size === undefined) throw new RegistryError('BLOB_UNKNOWN', `there is no blob ${digest}`);
     return {
       status: 200,
@@ -56,9 +56,9 @@ const routes: Readonly<Record<string, (call: Call) => Answer | Promise<Answer>>>
       body: () => createReadStream(store.blobPath(digest)),
     };
   },
-  'POST blobs/uploads'(call) {
+  async 'POST blobs/uploads'(call) {
     const mount = call.url.searchParams.get('mount');
-    if (mount !== null && call.uploads.holdIfPresent(mount) !== undefined) return created(call, 'blobs', mount);
+    if (mount !== null && (await call.uploads.holdIfPresent(mount)) !== undefined) return created(call, 'blobs', mount);
     const begun = { ...call, reference: call.uploads.begin() };
     return call.url.searchParams.has('digest') ? finishUpload(begun) : progress(begun);
   },

@@ -57,7 +57,7 @@ export async function putManifest(storage: RegistryStorage, name: ImageName, byt
   const manifest = parseManifest(bytes);
   const image =
     'config' in manifest
-      ? { ...checkedImage(storage, manifest), manifest: digest }
+      ? { ...(await checkedImage(storage, manifest)), manifest: digest }
       : { ...imageOfIndex(store, name, manifest), index: digest };
   uploads.hold(digest);
   await store.writeBlob(bytes);
@@ -67,11 +67,15 @@ export async function putManifest(storage: RegistryStorage, name: ImageName, byt
   return digest;
 }
 
-function checkedImage({ store, uploads }: RegistryStorage, manifest: Manifest): Pick<ImageRecord, 'id' | 'size'> {
+async function checkedImage(
+  { store, uploads }: RegistryStorage,
+  manifest: Manifest,
+): Promise<Pick<ImageRecord, 'id' | 'size'>> {
   const { config, layers } = manifest;
-  const missing = [config, ...layers].find(({ digest, size }) => uploads.holdIfPresent(digest) !== size);
-  if (missing)
-    throw new RegistryError('MANIFEST_BLOB_UNKNOWN', `there is no blob ${missing.digest} of ${missing.size} bytes`);
+  for (const { digest, size } of [config, ...layers]) {
+    if ((await uploads.holdIfPresent(digest)) !== size)
+      throw new RegistryError('MANIFEST_BLOB_UNKNOWN', `there is no blob ${digest} of ${size} bytes`);
+  }
   if (config.size > documentMaxBytes) throw new RegistryError('SIZE_INVALID', "the image's config is too large");
   const { id } = storedImage(manifest, parseImageConfig(readFileSync(store.blobPath(config.digest))));
   return { id, size: layers.reduce((sum, { size }) => sum + size, config.size) };

@@ -3,11 +3,11 @@
  * from the store's garbage collector.
  */
 import { type Hash, createHash, randomUUID } from 'node:crypto';
-import { createWriteStream, rmSync, statSync } from 'node:fs';
+import { createWriteStream, rmSync } from 'node:fs';
 import { pipeline } from 'node:stream/promises';
 import type { Clock, Timer } from '@flotilla/base';
 import { identifyChild } from '@flotilla/linux';
-import { commitDraft, draftPath } from '../store/drafts.ts';
+import { draftPath } from '../store/drafts.ts';
 import { spaceGuard } from '../store/free-space.ts';
 import type { ImageStore } from '../store/image-store.ts';
 import { RegistryError } from './registry-error.ts';
@@ -29,9 +29,10 @@ export interface Uploads {
    */
   hold(digest: string): void;
   /**
-   * If the store has the blob, protects it from garbage collection and returns its size. Returns undefined otherwise.
+   * If the store has a sound copy of the blob, protects it from garbage collection and returns its size. Returns
+   * undefined otherwise, so that a push replaces a damaged copy.
    */
-  holdIfPresent(digest: string): number | undefined;
+  holdIfPresent(digest: string): Promise<number | undefined>;
   release(digest: string): void;
   close(): void;
 }
@@ -83,13 +84,15 @@ export function createUploads(store: ImageStore, clock: Clock): Uploads {
     });
   }
 
-  function holdIfPresent(digest: string): number | undefined {
+  async function holdIfPresent(digest: string): Promise<number | undefined> {
     const wasHeld = holds.has(digest);
     // Protect the blob from garbage collection before checking that it exists. Otherwise the garbage collector could
     // delete the blob after the check.
     hold(digest);
-    const size = statSync(store.blobPath(digest), { throwIfNoEntry: false })?.size;
-    if (size === undefined && !wasHeld) release(digest);
+    const own = holds.get(digest);
+    const size = await store.verifiedSizeOf(digest);
+    // An upload of this blob may have renewed the hold meanwhile.
+    if (size === undefined && !wasHeld && holds.get(digest) === own) release(digest);
     return size;
   }
 
@@ -106,7 +109,7 @@ export function createUploads(store: ImageStore, clock: Clock): Uploads {
     const actual = `sha256:${hash.digest('hex')}`;
     if (actual !== digest) throw new RegistryError('DIGEST_INVALID', `the blob's digest is ${actual}, not "${digest}"`);
     hold(digest);
-    await commitDraft(draft, store.blobPath(digest));
+    await store.addBlob({ path: draft, digest });
   }
 
   return {

@@ -16,8 +16,9 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorCodeOf, isRecord } from '@flotilla/base';
+import { OperatingError, errorCodeOf, isRecord } from '@flotilla/base';
 import { type ProcessIdentity, isRunning, readJson, removeTree, writeJson } from '@flotilla/linux';
+import { commitBlob, verifiedSizeOf } from './blobs.ts';
 import { isLivingDraft, writeDurably } from './drafts.ts';
 import { chainIds, parseImageConfig, type ImageConfig } from '../format/image-config.ts';
 import { sha256Digest, parseManifest, unusableImageError, type Descriptor, type Manifest } from '../format/manifest.ts';
@@ -94,8 +95,12 @@ export interface ImageStore {
   /** Reads an image's manifest and config. Returns undefined if either is missing or damaged. */
   read(manifestDigest: string): StoredImage | undefined;
   blobPath(digest: string): string;
-  /** Returns true if the store has the blob and it has the expected size. */
+  /** Returns true if the store has a file of the blob's size. It does not look at the content. */
   hasBlob(blob: Pick<Descriptor, 'digest' | 'size'>): boolean;
+  /** Returns the size of a blob, or undefined if it is missing or its content does not match its digest. */
+  verifiedSizeOf(digest: string): Promise<number | undefined>;
+  /** Moves a file into the store under the digest that was computed while it was written. It replaces an earlier copy. */
+  addBlob(file: { readonly path: string; readonly digest: string }): Promise<void>;
   /** Stores a document under its digest, and returns the digest. */
   writeBlob(bytes: Uint8Array): Promise<string>;
   layerPath(users: string, chain: string): string;
@@ -175,6 +180,8 @@ export function openImageStore(directory: string): ImageStore {
     read,
     blobPath,
     hasBlob: ({ digest, size }) => statSync(blobPath(digest), { throwIfNoEntry: false })?.size === size,
+    verifiedSizeOf: (digest) => verifiedSizeOf(blobPath(digest), digest),
+    addBlob: ({ path, digest }) => commitBlob(path, blobPath(digest)),
     async writeBlob(bytes) {
       const digest = sha256Digest(bytes);
       await writeDurably(blobPath(digest), bytes);
@@ -274,6 +281,21 @@ export function createCollector(directory: string, { list, read, readHolds }: Ro
  */
 export function isLocalTag({ name, isPulled = false }: ImageRecord): boolean {
   return !isPulled && !name.includes('@');
+}
+
+/** Returns the digests of an image's layers that are missing or damaged. */
+export async function findDamagedLayers(store: ImageStore, { layers }: Manifest): Promise<readonly string[]> {
+  const damaged = [];
+  for (const { digest } of layers) if ((await store.verifiedSizeOf(digest)) === undefined) damaged.push(digest);
+  return damaged;
+}
+
+/** @throws OperatingError `IMAGE_NOT_FOUND` if a layer of the image is missing or damaged */
+export async function checkLayers(store: ImageStore, name: string, manifest: Manifest): Promise<void> {
+  const [damaged] = await findDamagedLayers(store, manifest);
+  if (damaged === undefined) return;
+  const problem = `the layer ${damaged} of ${name} is damaged on disk`;
+  throw new OperatingError('IMAGE_NOT_FOUND', `${problem}: pull, load or build the image again`);
 }
 
 export function blobDigestsOf({ config, layers }: Manifest): readonly string[] {

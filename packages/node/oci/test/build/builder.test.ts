@@ -4,7 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readdirSync, renameSync, symlinkSync, existsSync, truncateSync, utimesSync } from 'node:fs';
+import { readFileSync, readdirSync, renameSync, symlinkSync, existsSync, truncateSync, utimesSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -12,6 +12,7 @@ import { pruneBuildCache } from '@flotilla/oci/build';
 import t from 'tap';
 import { writeFiles } from '../support/build-files.ts';
 import { type BuildResult, openBuilder } from '../support/builder.ts';
+import { damage } from '../support/library.ts';
 import { packTar } from '../support/image-bench.ts';
 
 const textsOf = ({ files }: BuildResult): string => [...files.values()].map(({ text }) => text).join();
@@ -298,3 +299,15 @@ COPY --parents **/main.go /go/`,
     );
   },
 );
+
+t.test('a build makes a damaged layer of its cache again, and does not build on a damaged base image', async (t) => {
+  const builder = await openBuilder(t);
+  const context = builder.newContext({ Dockerfile: 'FROM base\nCOPY file /', file: 'text' });
+  const [base = '', copied = ''] = (await builder.build(context)).layers;
+  const sound = readFileSync(copied);
+  damage(copied);
+  await builder.build(context);
+  t.strictSame(readFileSync(copied), sound);
+  damage(base);
+  await t.rejects(builder.build(context), /the image base/);
+});

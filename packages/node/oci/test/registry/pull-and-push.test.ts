@@ -1,6 +1,6 @@
 /** Tests image pulls and pushes against a fake registry whose responses each test can override. */
 import { once } from 'node:events';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { type IncomingMessage, type ServerResponse, createServer } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import { type AddressInfo, type Socket, connect } from 'node:net';
@@ -19,6 +19,7 @@ import {
   createHurriedClock,
   createImage,
   createIndex,
+  damage,
   describeBlob,
   mediaTypes,
   openLibrary,
@@ -516,3 +517,11 @@ t.test(
     }
   },
 );
+
+t.test('a pull replaces a layer that is damaged on disk', async (t) => {
+  const [{ host }, { library, store }] = [await startRegistry(t), openLibrary(t)];
+  await library.pull(`${host}/app:1`, { signal });
+  damage(store.blobPath(sha256(layer)));
+  await library.pull(`${host}/app:1`, { signal });
+  t.strictSame(readFileSync(store.blobPath(sha256(layer))), layer);
+});

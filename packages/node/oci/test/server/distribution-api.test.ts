@@ -12,7 +12,7 @@ import { createManualClock } from '@flotilla/base';
 import { describeFailure, onLinux } from '@flotilla/base/test/support/bench';
 import { startRegistryServer } from '@flotilla/oci/server';
 import { createUploads } from '../../dist/server/uploads.js';
-import { createImage, createIndex, mediaTypes, openLibrary, sha256, signal } from '../support/library.ts';
+import { createImage, createIndex, mediaTypes, damage, openLibrary, sha256, signal } from '../support/library.ts';
 
 const image = await createImage({ layers: [[{ name: 'file' }]] });
 
@@ -267,11 +267,11 @@ t.test(
     const [digest, idle] = [await store.writeBlob(Buffer.from('abc')), uploads.begin()];
     uploads.hold(sha256('coming'));
     t.strictSame(
-      [uploads.holdIfPresent(digest), uploads.holdIfPresent(sha256('coming')), list('holds').length],
+      [await uploads.holdIfPresent(digest), await uploads.holdIfPresent(sha256('coming')), list('holds').length],
       [3, undefined, 2],
     );
     await clock.advance(3_599_999);
-    uploads.holdIfPresent(digest);
+    await uploads.holdIfPresent(digest);
     t.equal(uploads.sizeOf(idle), 0);
     await clock.advance(1);
     t.throws(() => uploads.sizeOf(idle), { code: 'BLOB_UPLOAD_UNKNOWN' });
@@ -282,3 +282,15 @@ t.test(
     t.strictSame([list('holds'), clock.pending], [[], 0]);
   },
 );
+
+t.test('the registry reports a damaged blob as missing, so that a push replaces it', async (t) => {
+  const { store, clock } = openLibrary(t);
+  const uploads = createUploads(store, clock);
+  t.teardown(() => uploads.close());
+  const digest = await store.writeBlob(Buffer.from('abc'));
+  t.equal(await uploads.holdIfPresent(digest), 3);
+  damage(store.blobPath(digest));
+  t.equal(await uploads.holdIfPresent(digest), undefined);
+  await uploads.append(uploads.begin(), Readable.from([Buffer.from('abc')]), digest);
+  t.equal(await uploads.holdIfPresent(digest), 3);
+});

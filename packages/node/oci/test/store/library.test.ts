@@ -27,11 +27,13 @@ import {
   type TestImage,
   createImage,
   createIndex,
+  damage,
   describeBlob,
   encodeJson,
   mediaTypes,
   openLibrary,
   sha256,
+  signal,
 } from '../support/library.ts';
 
 const layers = [[{ name: 'file', text: 'text' }]];
@@ -326,6 +328,56 @@ t.test('a loaded image is found by its repository and the digest of its manifest
     names.map((name) => library.find(`r.io:5000/${name}`)?.image.id),
     [web.id, web.id, undefined, undefined, undefined],
   );
+});
+
+const [webLayer = Buffer.alloc(0)] = web.layers;
+const dockerArchive = async (entries: readonly LayerEntry[]) =>
+  Readable.from([
+    await packTar([
+      document('manifest.json', [{ Config: 'config', Layers: ['./layer'], RepoTags: ['r.io/web:1'] }]),
+      { name: 'config', text: web.config },
+      ...entries,
+    ]),
+  ]);
+
+t.test('if a path occurs twice in an image archive, the later copy is loaded', async (t) => {
+  const sound = { name: 'layer', text: webLayer };
+  const other = { name: 'other', text: 'other' };
+  const cases: readonly (readonly LayerEntry[])[] = [
+    [sound, sound, other],
+    [{ name: 'layer', text: 'earlier' }, sound, other],
+    [sound, { name: 'layer', type: 'link', linkname: 'layer' }, other],
+    [{ ...sound, name: 'other' }, { name: 'layer', type: 'link', linkname: 'other' }, other],
+  ];
+  for (const entries of cases) {
+    const { library, store } = openLibrary(t);
+    await library.load(await dockerArchive(entries));
+    t.strictSame(readFileSync(store.blobPath(sha256(webLayer))), webLayer);
+  }
+});
+
+t.test('an image archive whose layer is not the one that it declares adds nothing to the store', async (t) => {
+  const { library, list } = openLibrary(t);
+  for (const text of ['wrong', gzipSync('wrong')]) {
+    const failure = await describeFailure(library.load(await dockerArchive([{ name: 'layer', text }])));
+    t.match(failure, `a layer has the digest ${sha256('wrong')}, but the image config says ${sha256(webLayer)}`);
+  }
+  const manifest = Buffer.from(String(web.manifest).replace(`"size":${webLayer.length}`, '"size":5'));
+  const archive = await packTar([...blobEntries([manifest, web.config, webLayer]), indexEntry(manifest)]);
+  t.match(await describeFailure(library.load(Readable.from([archive]), 'a')), 'but its manifest says 5');
+  t.strictSame([list('blobs/sha256'), list('names')], [[], []]);
+});
+
+t.test('an image with a damaged layer is neither saved nor pushed, and loading it again repairs it', async (t) => {
+  const { library, store } = openLibrary(t);
+  const load = async () => library.load(await dockerArchive([{ name: 'layer', text: webLayer }]));
+  await load();
+  damage(store.blobPath(sha256(webLayer)));
+  t.match(await describeFailure(buffer(library.save(['r.io/web:1']))), 'of r.io/web:1 is damaged on disk');
+  await library.tag('r.io/web:1', '127.0.0.1:1/web');
+  t.match(await describeFailure(library.push('127.0.0.1:1/web', { signal, report() {} })), 'is damaged on disk');
+  await load();
+  t.strictSame(readFileSync(store.blobPath(sha256(webLayer))), webLayer);
 });
 
 t.test(

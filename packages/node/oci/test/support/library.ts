@@ -3,7 +3,7 @@
  * images. No external program is needed.
  */
 import { createHash } from 'node:crypto';
-import { readdirSync } from 'node:fs';
+import { readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import type { Test } from 'tap';
@@ -84,6 +84,11 @@ export function createHurriedClock(): Clock & { readonly delays: number[] } {
     return { cancel: () => clearImmediate(immediate) };
   };
   return { ...clock, after, delays };
+}
+
+/** Overwrites a file, and keeps its size. */
+export function damage(path: string): void {
+  writeFileSync(path, Buffer.alloc(statSync(path).size, 1));
 }
 
 export function openLibrary(t: Test, options: { readonly clock?: Clock; readonly registries?: RegistrySettings } = {}) {

@@ -16,7 +16,7 @@ import { pipeline } from 'node:stream/promises';
 import { errorCodeOf, isRecord } from '@flotilla/base';
 import { identifyChild, readJson, removeTree } from '@flotilla/linux';
 import { type Descriptor, layerTypes } from '../../format/manifest.ts';
-import { commitDraft, draftPath, hasWriter, isLivingDraft, writeDurably } from '../../store/drafts.ts';
+import { draftPath, hasWriter, isLivingDraft, writeDurably } from '../../store/drafts.ts';
 import { spaceGuard } from '../../store/free-space.ts';
 import type { ImageStore } from '../../store/image-store.ts';
 import { type ListedEntry, type Listing, listArchive } from '../files/archives.ts';
@@ -37,7 +37,7 @@ export interface StepResult {
  * closed.
  */
 export interface BuildCache {
-  find(key: string): StepResult | undefined;
+  find(key: string): Promise<StepResult | undefined>;
   record(key: string, result: StepResult): Promise<void>;
   /** Writes a layer to the image store. Returns undefined, and stores nothing, if the input is empty. */
   writeLayer(chunks: AsyncIterable<Buffer>): Promise<Layer | undefined>;
@@ -86,11 +86,11 @@ export function openBuildCache(store: ImageStore): BuildCache {
   return {
     hold,
     newScratch,
-    find(key) {
+    async find(key) {
       const result = readJson(markUsed(stepPath(key)), isStepResult);
       if (!result?.layer) return result;
       hold({ blobs: [result.layer.digest] });
-      return store.hasBlob(result.layer) ? result : undefined;
+      return (await store.verifiedSizeOf(result.layer.digest)) === result.layer.size ? result : undefined;
     },
     record: (key, result) => writeDurably(stepPath(key), JSON.stringify(result)),
     async writeLayer(chunks) {
@@ -98,7 +98,7 @@ export function openBuildCache(store: ImageStore): BuildCache {
       const { digest, size } = await writeFile(draft, chunks);
       if (size === 0) return undefined;
       hold({ blobs: [digest] });
-      await commitDraft(draft, store.blobPath(digest));
+      await store.addBlob({ path: draft, digest });
       // The layer is stored uncompressed, because compressing it would take longer than most steps. `push` compresses
       // it.
       return { mediaType: layerTypes.plain, digest, size, diffId: digest };
