@@ -5,7 +5,7 @@
  * unreachable, the DNS server continues to answer from the last known state.
  */
 import type { ApiClient } from '@flotilla/api-client';
-import { type Clock, type Logger, type Running, createTaskGroup, systemClock } from '@flotilla/base';
+import { type Clock, type Logger, type Running, createTaskGroup, sleep, systemClock } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
 import { followCluster } from './cluster/records.ts';
 import { createZone } from './cluster/zone.ts';
@@ -34,6 +34,9 @@ export interface Dns extends Running {
   readonly synced: Promise<void>;
 }
 
+/** How long the server waits for the cluster's records before it listens without them, and only forwards queries. */
+const syncWaitMs = 3_000;
+
 /** Starts the DNS server. If it cannot listen, it rejects with a Node.js system error, e.g. `EACCES`. */
 export async function startDns(options: DnsOptions): Promise<Dns> {
   const { address, port, clusterDomain, metrics, logger, clock = systemClock } = options;
@@ -45,6 +48,8 @@ export async function startDns(options: DnsOptions): Promise<Dns> {
     records.hasSynced,
   );
   const responder = metrics ? withMetrics(plain, { metrics, port, clock }) : plain;
+  // While its port is closed, the Service proxy sends queries to other DNS servers, which is better than SERVFAIL.
+  await Promise.race([records.synced, sleep(clock, syncWaitMs, group.signal)]);
   const listeners = await listen({ address, port, responder, logger }).catch(async (error: unknown) => {
     await group.close();
     throw error;

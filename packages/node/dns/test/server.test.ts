@@ -12,7 +12,7 @@ import dnsPacket, { type DecodedPacket, type Packet } from 'dns-packet';
 import t, { type Test } from 'tap';
 import { encodeDockerServiceOptions, endpointSlices, namespaces, services } from '@flotilla/api';
 import { type ApiClient, createMemoryServer } from '@flotilla/api-client';
-import { type ManualClock, createManualClock, silentLogger } from '@flotilla/base';
+import { type ManualClock, createManualClock, silentLogger, sleep, systemClock } from '@flotilla/base';
 import { type Dns, hostResolver, startDns } from '@flotilla/dns';
 
 interface Outside {
@@ -218,11 +218,23 @@ t.test(
     server.intercept = () => Promise.reject(new Error('the API server is down'));
     const place = { address: '127.0.0.1', port: 0, clusterDomain: 'cluster.local' };
     const servers = () => [];
-    const dns = await startDns({ ...place, client: server.client(), servers, logger: silentLogger });
+    const clock = createManualClock();
+    const starting = startDns({ ...place, client: server.client(), servers, clock, logger: silentLogger });
+    await clock.advance(3_000);
+    const dns = await starting;
     t.teardown(() => dns.close());
     t.match(await askByDatagram(dns, questionFor('web.shop.svc.cluster.local')), { rcode: 'SERVFAIL' });
   },
 );
+
+t.test('the DNS server opens its port only when it has the records of a slow API server', async (t) => {
+  const server = createMemoryServer();
+  server.intercept = () => sleep(systemClock, 50);
+  const place = { address: '127.0.0.1', port: 0, clusterDomain: 'cluster.local', servers: () => [] };
+  const dns = await startDns({ ...place, client: server.client(), clock: createManualClock(), logger: silentLogger });
+  t.teardown(() => dns.close());
+  t.match(await askByDatagram(dns, questionFor('web.shop.svc.cluster.local')), { rcode: 'NXDOMAIN' });
+});
 
 t.test(
   'the DNS server resolves an ExternalName Service to an address even if the upstream server does not support TCP',

@@ -35,7 +35,7 @@ import type { ProxyMode } from './options.ts';
 import { type PoliciesOptions, keepPolicies } from './policy/policies.ts';
 import { type PortClaim, createPortClashes } from './port-clashes.ts';
 import { keepServedStatus } from './served-status.ts';
-import { type RouteTable, routeKey } from './table/route.ts';
+import { type RouteTable, routeKey, withStandbyPromoted } from './table/route.ts';
 import { serviceTable } from './table/service-table.ts';
 import { userspaceDataplane } from './userspace/dataplane.ts';
 
@@ -84,7 +84,7 @@ export interface ProxyOptions {
   readonly suspects?: Suspects | undefined;
   /**
    * The address of this machine's DNS server. If it is set, that server receives all traffic for the `kube-dns`
-   * Service. The server stops together with the proxy, so `close` restores the Service's regular endpoints.
+   * Service. The machine's own servers stop together with the proxy, so `close` routes to their standby endpoints.
    */
   readonly localDns?: string | undefined;
   /**
@@ -219,7 +219,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     const slices = informers.slices.list();
     return serviceTable({
       services: isOutside ? informers.services.list() : externalIps.apply(informers.services.list()),
-      slices: localDns === undefined || group.signal.aborted ? slices : withLocalDns(slices, localDns),
+      slices: localDns === undefined ? slices : withLocalDns(slices, { address: localDns, nodeName }),
       pods: podsByNode.flatMap((informer) => informer.list()),
       nodePortAddresses,
       furtherAddresses: further?.current(),
@@ -234,9 +234,9 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
       onSubset,
     });
   };
-  const apply = async (): Promise<void> => {
+  const apply = async (computeTable: () => RouteTable): Promise<void> => {
     const succeeded = metrics?.beginSync();
-    const table = currentTable();
+    const table = computeTable();
     served?.follow(table);
     try {
       const input = { services: informers.services.list(), slices: informers.slices.list(), nodeName };
@@ -254,7 +254,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     await Promise.all([externalIps.prepare(informers.services.list()), further?.prepare(informers.services.list())]);
     scheduled = false;
     if (group.signal.aborted) return;
-    await apply();
+    await apply(currentTable);
   };
   /** Schedules a rebuild of the route table. A burst of changes causes only one rebuild. */
   const schedule = (): void => {
@@ -276,7 +276,8 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   let closing: Promise<void> | undefined;
   const close = async (): Promise<void> => {
     await group.close();
-    if (localDns !== undefined && all.every((informer) => informer.hasSynced())) await apply();
+    if (localDns !== undefined && all.every((informer) => informer.hasSynced()))
+      await apply(() => withStandbyPromoted(currentTable()));
     clashes.close();
     events.close();
     await Promise.all([dataplane.close(), health.close(), keeper.close()]);
@@ -329,16 +330,20 @@ function createClashFilters(
 }
 
 /**
- * Makes `address` the only endpoint of the `kube-dns` Service. Each machine runs a local DNS server, so that name
+ * Makes `address` this node's preferred endpoint of the `kube-dns` Service. Each machine runs a local DNS server, so that name
  * resolution does not depend on any other machine. If the Service's endpoints are pods, they are left unchanged,
  * because the user has installed a different DNS server.
  */
-function withLocalDns(slices: readonly EndpointSlice[], address: string): readonly EndpointSlice[] {
+function withLocalDns(
+  slices: readonly EndpointSlice[],
+  { address, nodeName }: Record<'address' | 'nodeName', string>,
+): readonly EndpointSlice[] {
   return slices.map((slice) => {
     const { namespace, labels } = slice.metadata;
     const isDns = namespace === 'kube-system' && labels?.['kubernetes.io/service-name'] === 'kube-dns';
-    return isDns && slice.endpoints.every(({ targetRef }) => !targetRef)
-      ? { ...slice, endpoints: [{ addresses: [address] }] }
-      : slice;
+    if (!isDns || slice.endpoints.some(({ targetRef }) => targetRef)) return slice;
+    const own = { addresses: [address], hints: { forNodes: [{ name: nodeName }] } };
+    const others = slice.endpoints.filter(({ addresses }) => !addresses.includes(address));
+    return { ...slice, endpoints: [own, ...others.map((other) => ({ ...other, hints: { forNodes: [] } }))] };
   });
 }

@@ -8,7 +8,9 @@ import type { Dataplane, RouteNotices } from '../table/dataplane.ts';
 import type { Route, RouteTable } from '../table/route.ts';
 import { createDeadEndpointTable } from './dead-endpoints.ts';
 import { createNftTable, nftProblem } from './nft-table.ts';
+import type { Part } from './ruleset.ts';
 import { serviceRuleset, serviceTableOptions } from './service-ruleset.ts';
+import { standbyRuleset, standbyTableOptions } from './standby-endpoints.ts';
 import { forgetStaleFlows } from './udp-flows.ts';
 
 /**
@@ -47,6 +49,7 @@ export function nftablesDataplane({ families, clusterRanges, keeper, notices, lo
     (error: unknown) =>
       logger.warn('connections to a dead endpoint will not be retried', { reason: errorMessageOf(error) }),
   );
+  const standbys = families.map((family) => keepStandbyTable(family, { keeper, logger }));
   const onAffinityDropped = (route: Route, why: string): void =>
     notices.denied(route, { reason: 'AffinityNotServed', message: `served without session affinity: ${why}` });
   let served: RouteTable = new Map();
@@ -55,7 +58,7 @@ export function nftablesDataplane({ families, clusterRanges, keeper, notices, lo
       const rulesets = tables.map(({ family, table }) =>
         table.apply(serviceRuleset(routes, { family, clusterRanges, onAffinityDropped })),
       );
-      await Promise.all([...rulesets, guarding]);
+      await Promise.all([...rulesets, guarding, ...standbys.map((apply) => apply(routes))]);
       for (const [key, route] of routes) {
         if (served.has(key) || families.includes(ipFamilyOf(route.host))) continue;
         notices.denied(route, {
@@ -76,5 +79,30 @@ export function nftablesDataplane({ families, clusterRanges, keeper, notices, lo
     routes: () => [...served].map(([route, { host }]) => ({ route, listening: families.includes(ipFamilyOf(host)) })),
     // Closing leaves the nftables rules in place, so that Services keep working while no proxy runs.
     close: () => Promise.resolve(),
+  };
+}
+
+/**
+ * Returns a function that writes the standby endpoints of a route table. The nftables table exists only once a route
+ * has had such endpoints. A failure is logged once, and Services work without the table.
+ */
+function keepStandbyTable(
+  family: IpFamily,
+  { keeper, logger }: Pick<NftablesOptions, 'keeper' | 'logger'>,
+): (routes: RouteTable) => Promise<void> {
+  const table = createNftTable(standbyTableOptions(family), { keeper, isOptional: true });
+  let written: readonly Part[] | undefined;
+  let hasWarned = false;
+  return async (routes) => {
+    const [before, parts] = [written, standbyRuleset(routes, family)];
+    if (before?.length === parts.length && parts.every((part, i) => part === before[i])) return;
+    written = parts;
+    try {
+      await (before === undefined && parts.length === 0 ? table.removeLeftOver() : table.apply(parts));
+    } catch (error) {
+      const reason = errorMessageOf(error);
+      if (!hasWarned) logger.warn('connections will not go to other servers if Flotilla is killed', { reason });
+      hasWarned = true;
+    }
   };
 }

@@ -32,7 +32,7 @@ const insideNumbers = 0x2000;
  * the node's own pods are not masqueraded: their replies return through the node anyway, and a NetworkPolicy must not
  * mistake them for traffic from the node.
  */
-const hiddenNumbers = 0x4000;
+export const hiddenNumbers = 0x4000;
 
 /**
  * The first rule of every DNAT chain. It postpones DNAT for an external connection until the machine's firewall has
@@ -46,7 +46,7 @@ export function serviceTableOptions(family: IpFamily): NftTableOptions {
   return { table: `${syntax.ip} flotilla-services`, skeleton: skeleton(syntax) };
 }
 
-function destinationOf({ ip, protocol }: FamilySyntax): string {
+export function destinationOf({ ip, protocol }: FamilySyntax): string {
   return `${ip} daddr . ${protocol} . th dport`;
 }
 

@@ -43,6 +43,11 @@ export interface Route {
   /** The endpoints for new connections. */
   readonly endpoints: readonly Endpoint[];
   /**
+   * The endpoints on other nodes that get new connections while no program listens at the route's only endpoint. Set
+   * only if that endpoint is a port of this machine, and was preferred because of its topology hint.
+   */
+  readonly standby?: readonly Endpoint[];
+  /**
    * The endpoints for new connections from in-cluster clients. Set only if in-cluster clients may use more endpoints
    * than external clients (`externalTrafficPolicy: Local`).
    */
@@ -76,4 +81,13 @@ export function placeText({ host, port }: Pick<Route, 'host' | 'port'>): string 
 
 export function endpointKey({ address, port }: Endpoint): string {
   return placeText({ host: address, port });
+}
+
+/** Returns the table in which every route that has standby endpoints leads to those. */
+export function withStandbyPromoted(table: RouteTable): RouteTable {
+  const promote = (route: Route): Route => {
+    const { standby, ...rest } = route;
+    return standby ? { ...rest, endpoints: standby } : route;
+  };
+  return new Map([...table].map(([key, route]) => [key, promote(route)]));
 }

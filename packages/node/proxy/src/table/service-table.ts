@@ -211,17 +211,17 @@ function routesOf(
     alive: aliveOf(all),
     affinityMs: affine ? (sessionAffinityConfig?.clientIP?.timeoutSeconds ?? 10_800) * 1000 : undefined,
   };
-  const inside = {
-    ...common,
-    kind: 'cluster' as const,
-    endpoints: endpointsOf(all, { isLocal: spec.internalTrafficPolicy === 'Local', node, suspects }),
-  };
+  const standbyFor = (policy: Policy) => (affine ? {} : standbyEndpoints(all, { ...policy, nodePortAddresses }));
+  const insidePolicy = { isLocal: spec.internalTrafficPolicy === 'Local', node, suspects };
+  const inside = { ...common, kind: 'cluster' as const, endpoints: endpointsOf(all, insidePolicy) };
+  const outsidePolicy = { isLocal: spec.externalTrafficPolicy === 'Local', node, suspects };
   const docker = dockerServiceOptionsOf(service);
   const published = docker?.servesUnhealthy ? withUnhealthyAsLastResort(all) : all;
   const outside = {
     ...common,
     kind: 'external' as const,
-    ...externalEndpoints(published, { isLocal: spec.externalTrafficPolicy === 'Local', node, suspects }),
+    ...externalEndpoints(published, outsidePolicy),
+    ...standbyFor(outsidePolicy),
   };
   /**
    * Returns true if `host` is routed to the endpoints of `family`. Normally the IP families must match, but a proxy
@@ -240,11 +240,11 @@ function routesOf(
   ];
   const routes: Route[] = [];
   if (clusterAddresses) {
-    for (const host of addressesOf(service).filter(isServed)) routes.push({ ...inside, host, port: port.port });
+    for (const host of addressesOf(service).filter(isServed))
+      routes.push({ ...inside, ...standbyFor(insidePolicy), host, port: port.port });
   }
   if (clusterAddresses && port === spec.ports?.[0] && docker?.allPorts) {
-    const policy = { isLocal: spec.internalTrafficPolicy === 'Local', node, suspects };
-    const endpoints = endpointsOf(healthiest(all), policy).map((endpoint) => ({ ...endpoint, port: 0 }));
+    const endpoints = endpointsOf(healthiest(all), insidePolicy).map((endpoint) => ({ ...endpoint, port: 0 }));
     for (const host of addressesOf(service).filter(isServed))
       routes.push({ ...inside, protocol: 'ANY', host, port: 0, endpoints });
   }
@@ -327,6 +327,22 @@ function endpointsOf(all: readonly PortEndpoint[], policy: Policy): readonly End
     const isElsewhere = node !== undefined && nodeName !== undefined && nodeName !== node.name;
     return isElsewhere ? { address, port, isElsewhere } : { address, port };
   });
+}
+
+/**
+ * Chooses the standby endpoints of a route whose topology hints select a single port of this machine, such as its DNS
+ * server or its ingress controller. Those programs stop together with the proxy, which then can't change the route.
+ */
+function standbyEndpoints(
+  all: readonly PortEndpoint[],
+  { nodePortAddresses, ...policy }: Policy & Pick<ServiceTableInput, 'nodePortAddresses'>,
+): Pick<Route, 'standby'> {
+  const isOwn = ({ address }: Endpoint): boolean => nodePortAddresses.includes(address) && !isLoopbackAddress(address);
+  if (policy.isLocal || !all.some(isOwn)) return {};
+  const preferred = endpointsOf(all, policy);
+  const others = all.filter((endpoint) => !isOwn(endpoint));
+  const standby = preferred.length === 1 && preferred.every(isOwn) ? endpointsOf(others, policy) : [];
+  return standby.length > 0 ? { standby } : {};
 }
 
 /**
