@@ -2,7 +2,6 @@
  * Builds the firewall advice that `init` and `join` print: which ports to open on this machine and, after a failure,
  * which machine's firewall is the likely cause.
  */
-import { readFileSync } from 'node:fs';
 import { OperatingError, cidrsOverlap, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { type IpRoute, type MachineRecord, queryIp } from '@flotilla/cluster';
 import { dataPlanePorts } from '../requirements.ts';
@@ -100,10 +99,6 @@ export function adviseOpeningTunnel(site: FirewallSite, receivedPackets: number)
     'Packets of the pod network arrive here, so look at the firewall of the other side.',
     ...adviseOpeningThere([udp(dataPlanePorts.vxlan)], site.address),
   ];
-}
-
-export function countTunnelPackets(): number {
-  return Number(/^ *flotilla-vxlan: *\d+ +(\d+)/m.exec(readFileSync('/proc/net/dev', 'utf8'))?.[1] ?? 0);
 }
 
 /** Returns a copy of the error, with the same code, that has the advice appended to its message. */

@@ -30,7 +30,7 @@ import { addLearner, listMembers, withMembersLock } from '../membership/members.
 import { machineCatalog } from '../plan/catalog.ts';
 import { machinePorts } from '../spec.ts';
 import { hasNodeRun, ownMember, readMachineSpec } from '../supervisor/read-spec.ts';
-import { chooseAddress, overlappingRanges } from '../system/addresses.ts';
+import { chooseAddress } from '../system/addresses.ts';
 import { type ClusterInfo, flotillaConfig } from '../trust/cluster-info.ts';
 import { fetchClusterKeys } from '../trust/cluster-keys.ts';
 import { discoverCluster, mayBeFirewalled } from '../trust/discovery.ts';
@@ -43,6 +43,7 @@ import { serverLabel } from '../clients/server-label.ts';
 import {
   clockProblems,
   memberPorts,
+  overlapProblems,
   peerReachProblems,
   portProblems,
   throwOnProblems,
@@ -131,10 +132,7 @@ async function checkedSettings(api: ApiClient, { state, signal }: MachineContext
   }
   const settings = { podCidr, serviceCidr, ...(virtualAddress !== '' && { virtualAddress }) };
   // Skip the overlap check if an earlier join attempt ran the node, which added routes for the cluster's own IP ranges.
-  const overlaps = hasNodeRun(state) ? [] : await overlappingRanges(settings);
-  throwOnProblems(
-    overlaps.map((problem) => `${problem}: renumber that network, or create the cluster with other ranges`),
-  );
+  if (!hasNodeRun(state)) throwOnProblems(await overlapProblems(settings));
   return settings;
 }
 

@@ -19,6 +19,7 @@ import { type ClusterSettings, type MachineRecord, type StateDirectory } from '@
 import { missingPackages } from '@flotilla/linux';
 import { type NodePort, nodePorts, nodeTools } from '../requirements.ts';
 import { machinePorts } from '../spec.ts';
+import { overlappingRanges } from '../system/addresses.ts';
 import { ownDirectories } from './clean.ts';
 
 /** The earliest plausible time. A clock that shows a time before this release has never been set. */
@@ -88,6 +89,12 @@ export function settingsProblems({ podCidr, serviceCidr }: ClusterSettings): rea
     ...problem('--service-cidr', serviceCidr, 27),
     ...(cidrsOverlap(podCidr, serviceCidr) ? [`--pod-cidr ${podCidr} overlaps --service-cidr ${serviceCidr}`] : []),
   ];
+}
+
+/** Checks that an existing cluster's ranges overlap none of this machine's networks, or of those on one interface. */
+export async function overlapProblems(settings: ClusterSettings, link?: string): Promise<readonly string[]> {
+  const overlaps = await overlappingRanges(settings, link);
+  return overlaps.map((problem) => `${problem}: renumber that network, or create the cluster with other ranges`);
 }
 
 const tcp = (port: number, purpose: string): NodePort => ({ protocol: 'tcp', port, purpose });

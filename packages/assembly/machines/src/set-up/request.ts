@@ -10,7 +10,7 @@ import type { Datastore } from '../datastore.ts';
 import { resumedCluster } from '../supervisor/read-spec.ts';
 import { chooseAddress, ownAddresses } from '../system/addresses.ts';
 import type { JoinString } from '../trust/join-string.ts';
-import { throwOnProblems } from './preflight.ts';
+import { overlapProblems, throwOnProblems } from './preflight.ts';
 
 /** The flags that `init` and `join` have in common. A field is undefined if its flag was not given. */
 export interface MachineFlags {
@@ -112,7 +112,8 @@ export async function newRecord(
 /**
  * Applies the flags of a repeated `init` or `join` to the existing machine record. Only the addresses, the
  * certificate's SANs and `--cni-plugins` may change.
- * @throws OperatingError `PREFLIGHT_FAILED` if a flag would change anything else, or `ADDRESS_UNKNOWN`
+ * @throws OperatingError `PREFLIGHT_FAILED` if a flag would change anything else, or if the network of a new address
+ *   overlaps the cluster's ranges
  */
 export async function resumedRecord(record: MachineRecord, request: MachineRequest): Promise<MachineRecord> {
   const init = request.type === 'init' ? request : undefined;
@@ -151,5 +152,6 @@ export async function resumedRecord(record: MachineRecord, request: MachineReque
     request,
   );
   if (!own || given === record.interface || own.address === record.address) return resumed;
+  throwOnProblems(await overlapProblems(record.settings, own.interface));
   return { ...resumed, ...own, initialCluster: resumedCluster({ ...record, ...own }) };
 }

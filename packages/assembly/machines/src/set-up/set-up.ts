@@ -32,17 +32,11 @@ import { nodeCredentialId } from '../spec.ts';
 import { resumedCluster } from '../supervisor/read-spec.ts';
 import { awaitNode, awaitProcesses } from '../supervisor/readiness.ts';
 import { type MachineService, stopMachine } from '../supervisor/service.ts';
-import { checkPodNetwork } from '../system/pod-network.ts';
+import { checkPodNetwork, countTunnelPackets } from '../system/pod-network.ts';
 import { createJoinString } from '../trust/tokens.ts';
 import { externalAddressProblems, publishAddresses } from './addresses.ts';
 import { checkPodServices } from './final-checks.ts';
-import {
-  adviseOpeningTunnel,
-  countTunnelPackets,
-  describePortsToOpen,
-  readFirewallSite,
-  withAdvice,
-} from './firewall-advice.ts';
+import { adviseOpeningTunnel, describePortsToOpen, readFirewallSite, withAdvice } from './firewall-advice.ts';
 import { checkInit } from './init.ts';
 import { checkJoin, checkSharedSettings, claimFile, obtainCredentials, withLearner } from './join.ts';
 import { labelServer } from '../clients/server-label.ts';

@@ -31,7 +31,7 @@ export interface AddressHistory {
 }
 
 interface Situation {
-  /** The machine's current addresses, excluding the cluster's virtual address and pod network addresses. */
+  /** The machine's current addresses, excluding the cluster's virtual address and those in the cluster's ranges. */
   readonly present: readonly AssignedAddress[];
   /** The network interface on which a replacement address may appear. */
   readonly link: string | undefined;
@@ -152,7 +152,7 @@ export function createAddressFollower(context: MachineContext): AddressFollower 
 }
 
 function isClusters(address: string, { settings }: MachineRecord): boolean {
-  return address === settings.virtualAddress || isInRanges(address, [settings.podCidr]);
+  return address === settings.virtualAddress || isInRanges(address, [settings.podCidr, settings.serviceCidr]);
 }
 
 function summarizeAddresses(record: MachineRecord): string {

@@ -1,5 +1,5 @@
 /** Reads a machine's IPv4 addresses and routes, and chooses the address at which other machines reach it. */
-import { OperatingError, cidrsOverlap, ipv4Number, parseIpv4Range } from '@flotilla/base';
+import { OperatingError, cidrsOverlap, ipv4Number, isInRanges, parseIpv4Range } from '@flotilla/base';
 import { type ClusterSettings, type IpRoute, type MachineRecord, queryIp } from '@flotilla/cluster';
 
 export type OwnAddress = Pick<MachineRecord, 'address' | 'interface'>;
@@ -89,15 +89,27 @@ export async function successorInterface(recorded: string): Promise<string | und
 /**
  * Returns a message for each of the cluster's CIDR ranges that overlaps one of this machine's networks, and would make
  * that network unreachable.
+ * @param link the only interface to check, on a machine that already has routes for the cluster's ranges
  */
-export async function overlappingRanges({ podCidr, serviceCidr }: ClusterSettings): Promise<readonly string[]> {
+export async function overlappingRanges(
+  { podCidr, serviceCidr }: ClusterSettings,
+  link?: string,
+): Promise<readonly string[]> {
   const routes = await queryIp<IpRoute>('route', 'show');
   const addresses = (await ownAddresses()).map((own): IpRoute => ({ dst: own.address, dev: own.interface }));
   return Object.entries({ pod: podCidr, Service: serviceCidr }).flatMap(([name, cidr]) => {
-    const route = [...routes, ...addresses].find((one) => hides(cidr, one));
+    const route = [...routes, ...addresses].find((one) => (link === undefined || one.dev === link) && hides(cidr, one));
     const on = route?.dev === undefined ? '' : ` on ${route.dev}`;
     return route ? `the ${name} range ${cidr} overlaps this machine's network ${route.dst}${on}` : [];
   });
+}
+
+/**
+ * Returns the router through which this machine reaches `peer` from a private address. Such a router may do NAT.
+ */
+export async function findPossibleNatRouter(peer: string): Promise<string | undefined> {
+  const [{ gateway, prefsrc = '' } = {}] = await queryIp<IpRoute>('route', 'get', peer);
+  return isInRanges(prefsrc, ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10']) ? gateway : undefined;
 }
 
 function hides(cidr: string, { dst, gateway }: IpRoute): boolean {

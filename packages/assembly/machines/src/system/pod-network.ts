@@ -1,5 +1,5 @@
 /** Checks a machine's pod network for `flotilla join`, and removes it for `flotilla leave`. */
-import { rmSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { type Node, internalAddressOf, isReady, nodeVolumesPath, nodes, probeAddressIn } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { type Dial, OperatingError, dialTcp, errorCodeOf, systemClock, timeoutSignal } from '@flotilla/base';
@@ -8,6 +8,7 @@ import { createSocketFactory } from '@flotilla/linux';
 import { answersProbe, cniConfigFile, probeNamespace, removeMachineNetwork } from '@flotilla/network';
 import { cniDirectory, dataPlanePorts, policiesLoadedFile } from '../requirements.ts';
 import { machinePorts } from '../spec.ts';
+import { findPossibleNatRouter } from './addresses.ts';
 
 export interface PodNetworkCheck extends Omit<WaitContext, 'clock'> {
   /** Path of the node's kubeconfig. */
@@ -29,8 +30,8 @@ const kubeletDialTimeoutMs = 1_000;
  * Ready node, and waiting for the reply. Probe namespaces are connected like pods, but need no image. Call it once the
  * node is Ready. Nodes on which Flotilla is stopped are skipped, and the status line names them.
  * @returns a status line for the user
- * @throws OperatingError `POD_NETWORK_BLOCKED` if a node does not reply. The message names the nodes and the port to
- *   open.
+ * @throws OperatingError `POD_NETWORK_BLOCKED` if a node does not reply. The message names the nodes and the likely
+ *   cause.
  */
 export async function checkPodNetwork({
   kubeconfig,
@@ -45,6 +46,7 @@ export async function checkPodNetwork({
   const context = { ...waiting, clock: systemClock };
   let peers: readonly Node[] = [];
   let stopped: readonly Node[] = [];
+  let cutOff: readonly Node[] = [];
   const whoIsSilent = async ({ measure }: Round): Promise<string | undefined> => {
     // `measure` extends the network check's timeout if this call is slow, so that a slow cluster is not mistaken for a
     // blocked port.
@@ -53,12 +55,13 @@ export async function checkPodNetwork({
     const silent = await silentAmong(peers, sockets.dial);
     const areStopped = await Promise.all(silent.map(isKubeletStopped));
     stopped = silent.filter((_, i) => areStopped[i]);
-    const cutOff = silent.filter((_, i) => !areStopped[i]);
+    cutOff = silent.filter((_, i) => !areStopped[i]);
     return cutOff.length === 0 ? undefined : blocked(nodeName, cutOff);
   };
   try {
     const problem = await findLastingProblem(context, whoIsSilent, { stallMs, pollMs: 100, retries: () => false });
-    if (problem !== undefined) throw new OperatingError('POD_NETWORK_BLOCKED', problem);
+    if (problem !== undefined)
+      throw new OperatingError('POD_NETWORK_BLOCKED', `${problem}: ${await adviseOnSilence(cutOff)}`);
     return describeSuccess(peers, stopped);
   } finally {
     sockets.close();
@@ -129,7 +132,26 @@ function describeStopped(names: string): string {
 
 function blocked(nodeName: string, silent: readonly Node[]): string {
   const names = silent.map((node) => `${node.metadata.name} (${internalAddressOf(node)})`).join(', ');
-  return `pods on ${nodeName} do not reach pods on ${names}: open UDP port ${dataPlanePorts.vxlan} (VXLAN) between the machines, in both directions`;
+  return `pods on ${nodeName} do not reach pods on ${names}`;
+}
+
+/**
+ * Names the likely cause of nodes that do not reply. The other machines probe this one continuously, so behind NAT none
+ * of their packets arrives.
+ */
+async function adviseOnSilence([silent]: readonly Node[]): Promise<string> {
+  const port = `UDP port ${dataPlanePorts.vxlan} (VXLAN)`;
+  const peer = silent && internalAddressOf(silent);
+  const router = peer === undefined || countTunnelPackets() > 0 ? undefined : await findPossibleNatRouter(peer);
+  if (router === undefined) return `open ${port} between the machines, in both directions`;
+  return (
+    `this machine seems to be behind NAT, at the router ${router}, and machines must reach each other without NAT. ` +
+    `Connect them with a VPN such as WireGuard, and give --address the VPN's address. If there is no NAT, ${port} is blocked on the way`
+  );
+}
+
+export function countTunnelPackets(): number {
+  return Number(/^ *flotilla-vxlan: *\d+ +(\d+)/m.exec(readFileSync('/proc/net/dev', 'utf8'))?.[1] ?? 0);
 }
 
 /**

@@ -283,6 +283,19 @@ t.test(
       /with --virtual-ip none, not 192/,
     );
     t.strictSame(await resumedRecord({ ...second, interface: 'wlan0' }, { type: 'init', address: 'eth0' }), moved);
+    sh(`ip link add vpn0 up type veth peer name pod0; ip address add 10.100.0.11/24 dev vpn0
+      ip link set pod0 up; ip route add 10.244.0.5 dev pod0`);
+    for (const address of ['10.100.0.11', 'vpn0'])
+      t.match(
+        await describeFailure(resumedRecord(second, { type: 'init', address })),
+        "PREFLIGHT_FAILED: the Service range 10.96.0.0/12 overlaps this machine's network 10.100.0.0/24 on vpn0",
+      );
+    t.strictSame(
+      await resumedRecord(second, { type: 'init', address: '192.0.2.1' }),
+      moved,
+      "pods' routes don't count",
+    );
+    sh('ip link delete vpn0');
   },
 );
 

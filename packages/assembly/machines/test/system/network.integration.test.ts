@@ -10,9 +10,9 @@ import { createSteppedClock } from '@flotilla/base/test/support/clocks';
 import { writeMachineRecord } from '@flotilla/cluster';
 import t from 'tap';
 import { chooseAddress, overlappingRanges, successorInterface } from '../../dist/system/addresses.js';
-import { checkPodNetwork } from '../../dist/system/pod-network.js';
+import { checkPodNetwork, countTunnelPackets } from '../../dist/system/pod-network.js';
 import { type NodeFacts, createContext, nodeWith, serverRecord, signal } from '../support/bench.ts';
-import { countTunnelPackets, readFirewallSite } from '../../dist/set-up/firewall-advice.js';
+import { readFirewallSite } from '../../dist/set-up/firewall-advice.js';
 import { createAddressFollower } from '../../dist/supervisor/follow-address.js';
 
 const choose = (given?: string, peer?: string) => chooseAddress({ given, peer });
@@ -132,6 +132,13 @@ t.test("checkPodNetwork probes only the other Ready nodes that run Flotilla's ku
     await describeFailure(check()),
     'POD_NETWORK_BLOCKED: pods on own do not reach pods on c (192.0.2.7), d (192.0.2.8): open UDP port 4789 (VXLAN) between the machines, in both directions',
   );
+  sh(`ip link add office up type veth peer name router; ip address add 192.168.7.20/24 dev office
+    ip route add 192.0.2.7 via 192.168.7.1`);
+  t.match(
+    await describeFailure(check()),
+    /d \(192.0.2.8\): this machine seems to be behind NAT, at the router 192.168.7.1/,
+  );
+  sh('ip link delete office');
   createFiles('/etc/cni/net.d', { '05-cilium.conflist': '{}' });
   t.equal(
     await check(),
