@@ -4,6 +4,10 @@ export interface Mount {
   readonly container_path: string;
   readonly host_path: string;
   readonly readonly: boolean;
+  /** True if the mounts below a `readonly` mount are read-only too. */
+  readonly recursive_read_only?: boolean;
+  /** True if the mounts below `host_path` are left out. This is our addition to CRI. */
+  readonly omits_submounts?: boolean;
   /** Mount propagation between host and container. Default: private. */
   readonly propagation?: MountPropagation;
   /**

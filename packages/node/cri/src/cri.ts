@@ -217,7 +217,7 @@ export interface ContainerConfig {
    * inside the container). Default: the mode is not used. This is our addition to CRI.
    */
   readonly user_files?: UserFiles;
-  /** The path of the container's log file, relative to the sandbox's `log_directory`. */
+  /** The path of the container's log file, relative to the sandbox's `log_directory`. If empty, there is no log. */
   readonly log_path: string;
   /** Keeps stdin open for attach. Default: false. */
   readonly stdin?: boolean;

@@ -53,7 +53,13 @@ export {
   removeLog,
   watchDirectory,
 } from './logs/log-files.ts';
-export { type FileOwners, type NodeRuntime, type RuntimeNotice, groupsPolicyField } from './node-runtime.ts';
+export {
+  type FileOwners,
+  type NodeRuntime,
+  type RuntimeNotice,
+  groupsPolicyField,
+  recursiveReadOnlyField,
+} from './node-runtime.ts';
 export type { ConnectedProgram, StreamingService, TerminalSize } from './streaming.ts';
 export { sysctlNamespaceOf } from './sysctls.ts';
 export type { Device, Mount, MountPropagation } from './cri-mounts.ts';

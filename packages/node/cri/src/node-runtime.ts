@@ -123,3 +123,6 @@ export interface RuntimeNotice {
 
 /** The entry of `rejects` in a runtime that can't leave out the image's groups. The node's status reports that too. */
 export const groupsPolicyField = 'PodSecurityContext.supplementalGroupsPolicy';
+
+/** The entry of `rejects` in a runtime that can't make the mounts below a volume read-only. */
+export const recursiveReadOnlyField = 'VolumeMount.recursiveReadOnly';

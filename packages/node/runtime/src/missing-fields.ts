@@ -3,7 +3,7 @@
  * `docs/reference/pods.md` lists the same fields, and a test checks that the two lists agree.
  */
 import { existsSync, readFileSync } from 'node:fs';
-import { groupsPolicyField } from '@flotilla/cri';
+import { groupsPolicyField, recursiveReadOnlyField } from '@flotilla/cri';
 
 const rejectedEverywhere: readonly string[] = ['Container.volumeDevices'];
 
@@ -18,7 +18,13 @@ export const findRejectedFields = {
   containerd: rejectedEverywhere,
   sandbox: rejectedWithoutContainerd,
   // The process runtime runs containers as host processes, so they cannot have separate users, groups or sysctls.
-  process: [...rejectedWithoutContainerd, 'PodSpec.hostUsers', 'PodSecurityContext.sysctls', groupsPolicyField],
+  process: [
+    ...rejectedWithoutContainerd,
+    'PodSpec.hostUsers',
+    'PodSecurityContext.sysctls',
+    groupsPolicyField,
+    recursiveReadOnlyField,
+  ],
 } as const;
 
 /** The fields that every runtime ignores. Kubernetes also ignores them on Linux without SELinux. */

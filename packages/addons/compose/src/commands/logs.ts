@@ -2,7 +2,8 @@
  * Implements `flotilla compose logs` and the log output of `compose up`. The logs of many containers are merged, and
  * each line is prefixed with its replica's name.
  */
-import { type Pod, isFinished, replicaLogParameter, timestamp } from '@flotilla/api';
+import { PassThrough, type Readable } from 'node:stream';
+import { type Pod, dockerOptionsOf, isFinished, replicaLogParameter, timestamp } from '@flotilla/api';
 import { restQuery } from '@flotilla/api-client/rest';
 import {
   OperatingError,
@@ -17,6 +18,7 @@ import { type FollowedState, type ProjectState, followState, readState } from '.
 import { type ServiceReplica, listReplicasOf } from '../project/cluster/replicas.ts';
 import { withLogReader } from '../project/cluster/inert-pods.ts';
 import { connectionTo } from '@flotilla/api-client/raw-connection';
+import { runInPod } from './container/exec.ts';
 import { isDryRun } from './session/dry-run.ts';
 import type { Session } from './session/session.ts';
 
@@ -39,6 +41,8 @@ interface Selection extends LogsFlags {
   readonly services: readonly string[];
   /** Also selects the services that are added to the project later. */
   readonly includesNew?: boolean;
+  /** Also selects the services that have no log, whose output is then read by attaching to their containers. */
+  readonly attaches?: boolean;
 }
 
 /** A source of log lines: one run of a replica's container. A restarted container is a new source. */
@@ -63,6 +67,8 @@ export async function logs(session: Session, flags: LogsFlags): Promise<void> {
   const selection = { ...flags, services, includesNew, follow: flags.follow === true && leftMs > 0 };
   const state = await readState(session);
   const print = logPrinter(session, selection);
+  for (const name of selectedServices(state, selection).filter((one) => state.get(one)?.object.spec.task.keepsNoLog))
+    session.report(`warning: Can't retrieve logs for "${name}": configured logging driver does not support reading`);
   await printStoppedReplicas(session, state, { selection, print });
   if (selection.follow && state.size > 0) {
     const followed = await followState(session, session.group);
@@ -148,7 +154,7 @@ function selectReplicas(
 ): readonly (ServiceReplica & Record<'label' | 'service' | 'image', string>)[] {
   return selectedServices(state, selection).flatMap((name) => {
     const service = state.get(name);
-    if (!service) return [];
+    if (!service || (service.object.spec.task.keepsNoLog && !selection.attaches)) return [];
     return listReplicasOf(service)
       .filter(({ number }) => number === (selection.index ?? number))
       .map((replica) => ({
@@ -205,7 +211,10 @@ function logPrinter(session: Session, flags: Selection): (source: Source, tail: 
     });
     const path = `/api/v1/namespaces/${session.namespace}/pods/${pod.metadata.name}/log${search}`;
     try {
-      const input = await connection.stream({ method: 'GET', path, accept: '*/*', signal });
+      const isAttached = flags.attaches && dockerOptionsOf(pod).keepsNoLog;
+      const input = isAttached
+        ? attachedOutput(session, pod)
+        : await connection.stream({ method: 'GET', path, accept: '*/*', signal });
       for await (const { text: stamped } of readLogLines(input)) {
         const [stamp = ''] = (untilMs !== undefined && /^\d{4}-\S+ /.exec(stamped)) || [];
         if (untilMs !== undefined && Date.parse(stamp.trim()) > untilMs) break;
@@ -219,6 +228,18 @@ function logPrinter(session: Session, flags: Selection): (source: Source, tail: 
       connection.close();
     }
   };
+}
+
+/** Returns what a container prints from now on. */
+function attachedOutput(session: Session, pod: Pod): Readable {
+  const output = new PassThrough();
+  if (!pod.status?.containerStatuses?.[0]?.state?.running) return output.end();
+  const onOutput = (bytes: Buffer): void => void output.write(bytes);
+  runInPod({ ...session, signal: session.group.signal }, { pod, command: 'attach', onOutput }).then(
+    () => output.end(),
+    (error: Error) => output.destroy(error),
+  );
+  return output;
 }
 
 /** Parses a date, a Unix time in seconds or a duration ago, and returns milliseconds since the epoch. */

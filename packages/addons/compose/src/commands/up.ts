@@ -78,7 +78,7 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
     Array.from({ length: goals.get(name)?.written.spec.replicas ?? 1 }, (_, index) => `${name}-${index + 1}`),
   );
   session.print(`Attaching to ${labels.toSorted().join(', ')}`);
-  const logs = followLogs(session, { ...flags, services: attached, followed, before });
+  const logs = followLogs(session, { ...flags, services: attached, attaches: true, followed, before });
   // As in Docker Compose, `up SERVICE` returns when that service has exited, and leaves its dependencies running. Their
   // exits abort nothing, and without a named service, neither do those of unattached services.
   const isNamed = session.services.length > 0;

@@ -162,6 +162,7 @@ export function buildDockerOptions(subject: Subject): DockerOptions {
     stopSignal: task.stopSignal,
     ulimits: task.ulimits,
     maxPids: task.maxPids,
+    keepsNoLog: task.keepsNoLog || undefined,
     unsetVariables: task.unsetVariables,
     mounts: mountOptions(task),
     devices: devices.length > 0 ? devices : undefined,
@@ -254,9 +255,10 @@ function healthcheckOption(task: Task): DockerOptions['healthcheck'] {
 
 function mountOptions({ mounts = [], files = [] }: Task): DockerOptions['mounts'] {
   const byPath = new Map<string, DockerMountOptions>();
-  for (const { type, target, flags, mustExist, mode = 0o1777, owner } of mounts) {
+  for (const { type, target, flags, mustExist, recursive, mode = 0o1777, owner } of mounts) {
+    const omitsSubmounts = recursive === 'disabled' || undefined;
     if (type === 'tmpfs') byPath.set(target, { flags, tmpfsMode: mode, owner });
-    else if (flags ?? mustExist) byPath.set(target, { flags, mustExist });
+    else if (flags ?? mustExist ?? omitsSubmounts) byPath.set(target, { flags, mustExist, omitsSubmounts });
   }
   for (const { target, owner } of files) if (owner) byPath.set(target, { owner });
   return byPath.size > 0 ? Object.fromEntries(byPath) : undefined;
@@ -272,6 +274,8 @@ interface MountedVolume {
   readonly fills: boolean;
 }
 
+const recursiveModes = { disabled: 'Disabled', writable: 'Disabled', readonly: 'Enabled' } as const;
+
 function volumesOf({ mounts = [], files = [] }: Task): readonly MountedVolume[] {
   const firstMounts = new Map<string, number>();
   const mounted = mounts.map((mount, index): MountedVolume => {
@@ -285,6 +289,7 @@ function volumesOf({ mounts = [], files = [] }: Task): readonly MountedVolume[] 
         name,
         mountPath: mount.target,
         readOnly: mount.readOnly,
+        ...(mount.readOnly && mount.recursive && { recursiveReadOnly: recursiveModes[mount.recursive] }),
         subPath: mount.subPath,
         mountPropagation: mount.followsHost ? 'HostToContainer' : undefined,
       },

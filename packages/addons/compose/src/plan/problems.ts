@@ -39,6 +39,12 @@ export function findSpecProblems(spec: StackServiceSpec): readonly string[] {
         !source?.startsWith('/') &&
         `the ${kind} mount at ${target} needs an absolute source`,
     ),
+    ...mounts.map(
+      ({ recursive, readOnly, followsHost, target }) =>
+        recursive === 'readonly' &&
+        (!readOnly || followsHost === true) &&
+        `the recursively read-only mount at ${target} must be read-only, and can't have propagation`,
+    ),
     ...ports.map(({ hostIP }) => hostIP !== undefined && isIP(hostIP) === 0 && `"${hostIP}" is not an IP address`),
     task.networkMode !== undefined &&
       ports.some(

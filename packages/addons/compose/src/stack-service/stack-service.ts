@@ -148,6 +148,8 @@ export interface Task {
   readonly ulimits?: readonly Ulimit[] | undefined;
   /** The maximum number of processes and threads in the container. Default: only the node's per-pod limit applies. */
   readonly maxPids?: number | undefined;
+  /** If true, the container's output reaches only attached clients, as with Docker's logging driver `none`. */
+  readonly keepsNoLog?: boolean | undefined;
   /**
    * Kernel parameters to set. Only sysctls that are scoped to the container's own network and IPC namespaces are
    * allowed.
@@ -272,6 +274,11 @@ export interface Mount {
   readonly owner?: DockerMountOptions['owner'];
   /** For a `bind` mount: if true, a missing `source` is an error. Default: it is created as a directory. */
   readonly mustExist?: boolean | undefined;
+  /**
+   * For a `bind` mount: whether the mounts below `source` are left out, stay writable, or must be read-only. Default:
+   * below a `readOnly` mount, they are read-only if the node supports that.
+   */
+  readonly recursive?: 'disabled' | 'writable' | 'readonly' | undefined;
   /**
    * Mount flags, such as `noexec`. By default, programs on the mount can be executed and their setuid bits take effect.
    */

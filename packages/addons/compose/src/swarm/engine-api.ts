@@ -73,6 +73,7 @@ export interface TaskSpec {
     readonly MaxReplicas?: number;
   };
   readonly Networks?: readonly { readonly Target: string; readonly Aliases?: readonly string[] }[];
+  readonly LogDriver?: { readonly Name?: string };
   readonly ForceUpdate?: number;
 }
 
@@ -119,7 +120,12 @@ export interface MountSpec {
   readonly ReadOnly?: boolean;
   readonly VolumeOptions?: { readonly NoCopy?: boolean; readonly Subpath?: string };
   readonly TmpfsOptions?: { readonly SizeBytes?: number; readonly Mode?: number };
-  readonly BindOptions?: { readonly CreateMountpoint?: boolean };
+  readonly BindOptions?: {
+    readonly CreateMountpoint?: boolean;
+    readonly NonRecursive?: boolean;
+    readonly ReadOnlyNonRecursive?: boolean;
+    readonly ReadOnlyForceRecursive?: boolean;
+  };
 }
 
 export interface FileTarget {

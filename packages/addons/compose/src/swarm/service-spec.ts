@@ -64,6 +64,10 @@ export function toStackServiceSpec(spec: ServiceSpec, context: SpecContext): Sta
   };
 }
 
+function keepsNoLog({ TaskTemplate }: ServiceSpec): boolean {
+  return TaskTemplate.LogDriver?.Name === 'none';
+}
+
 function taskOf(spec: ServiceSpec, context: SpecContext): Task {
   const {
     ContainerSpec: container,
@@ -78,6 +82,7 @@ function taskOf(spec: ServiceSpec, context: SpecContext): Task {
   });
   const isOnHost = networks.some(({ name }) => name === hostNetwork);
   return {
+    ...(keepsNoLog(spec) && { keepsNoLog: true }),
     ...containerOf(container),
     pullSecrets: context.pullSecrets,
     onUnhealthy: 'restart',
@@ -168,6 +173,9 @@ function mountOf({
     sizeBytes: TmpfsOptions?.SizeBytes,
     ...(TmpfsOptions?.Mode && { mode: TmpfsOptions.Mode & 0o7777 }),
     ...(type === 'bind' && !BindOptions?.CreateMountpoint && { mustExist: true }),
+    ...(BindOptions?.ReadOnlyNonRecursive && { recursive: 'writable' }),
+    ...(BindOptions?.ReadOnlyForceRecursive && { recursive: 'readonly' }),
+    ...(BindOptions?.NonRecursive && { recursive: 'disabled' }),
   };
 }
 
@@ -218,7 +226,7 @@ const honored = new RegExp(
     'TaskTemplate.ContainerSpec.(Init|Ulimits|StopSignal)',
     'TaskTemplate.ContainerSpec.Healthcheck.(Test|Interval|Timeout|StartPeriod|Retries)',
     'TaskTemplate.ContainerSpec.(Secrets|Configs).((Secret|Config)(ID|Name)|File.(Name|Mode|UID|GID))',
-    'TaskTemplate.ContainerSpec.Mounts.(Type|Source|Target|ReadOnly|Consistency|TmpfsOptions.(SizeBytes|Mode)|BindOptions.CreateMountpoint|VolumeOptions.(NoCopy|Subpath|Labels))',
+    'TaskTemplate.ContainerSpec.Mounts.(Type|Source|Target|ReadOnly|Consistency|TmpfsOptions.(SizeBytes|Mode)|BindOptions.(CreateMountpoint|NonRecursive|ReadOnlyNonRecursive|ReadOnlyForceRecursive)|VolumeOptions.(NoCopy|Subpath|Labels))',
   ].join('|')})$`,
 );
 
@@ -227,7 +235,7 @@ const honored = new RegExp(
  * service does, where it stores its data, or what it may access.
  */
 const essential =
-  /Sysctls|DNSConfig|DriverConfig.Options|CredentialSpec|GenericResources|PluginSpec|Seccomp.Profile|SELinuxContext.(?!Disable)|TmpfsOptions|BindOptions.(NonRecursive|ReadOnlyForceRecursive)/;
+  /Sysctls|DNSConfig|DriverConfig.Options|CredentialSpec|GenericResources|PluginSpec|Seccomp.Profile|SELinuxContext.(?!Disable)|TmpfsOptions/;
 
 export interface Unsupported {
   /** Messages about unsupported settings that are ignored. The service still runs. */
@@ -237,7 +245,8 @@ export interface Unsupported {
 
 export function unsupportedIn(spec: ServiceSpec): Unsupported {
   const { Env = [], Hostname = '', Mounts = [], Groups = [], StopSignal } = spec.TaskTemplate.ContainerSpec;
-  const paths = [...new Set(pathsOf(spec, ''))].map((path) => path.replace(/^TaskTemplate\.(ContainerSpec\.)?/, ''));
+  const given = pathsOf(spec, '').filter((path) => !(keepsNoLog(spec) && path.startsWith('TaskTemplate.LogDriver')));
+  const paths = [...new Set(given)].map((path) => path.replace(/^TaskTemplate\.(ContainerSpec\.)?/, ''));
   const templates = [...Env, Hostname, ...Mounts.map(({ Source = '' }) => Source)].flatMap(
     (text) => /\{\{\s*\.(Service|Node|Task)\.\w*/.exec(text)?.[0] ?? [],
   );

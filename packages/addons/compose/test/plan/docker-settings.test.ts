@@ -166,3 +166,15 @@ await t.test('buildPodTemplate passes maxPids and mount flags to the kubelet in 
     mounts: { '/a': { flags: ['noexec'], tmpfsMode: 0o1777 }, '/b': { tmpfsMode: 0o700 }, '/c': { mustExist: true } },
   });
 });
+
+t.test("a bind mount's `recursive` becomes the mount's recursiveReadOnly, or an option of the node", async (t) => {
+  const mounts = ([undefined, 'readonly', 'writable', 'disabled'] as const).map(
+    (recursive) => ({ type: 'bind', source: '/', target: `/${recursive}`, readOnly: true, recursive }) as const,
+  );
+  const template = buildPodTemplate(subject(spec({ mounts, keepsNoLog: true })));
+  t.strictSame(
+    template.spec?.containers[0]?.volumeMounts?.map(({ recursiveReadOnly }) => recursiveReadOnly),
+    [undefined, 'Enabled', 'Disabled', 'Disabled'],
+  );
+  t.hasStrict(dockerOptionsOf(template), { keepsNoLog: true, mounts: { '/disabled': { omitsSubmounts: true } } });
+});

@@ -35,6 +35,7 @@ const task: Required<Task> = {
   unconfined: ['seccomp', 'apparmor'],
   hostNamespaces: ['pid', 'ipc'],
   init: true,
+  keepsNoLog: true,
   ulimits: [{ name: 'nofile', soft: 0, hard: -1 }],
   maxPids: 1,
   sysctls: { 'net.a': '1' },

@@ -257,7 +257,7 @@ await t.test("withDefaults fills in Swarm's default replica counts for each serv
 await t.test('unsupportedIn warns once about each Swarm field that is ignored', async (t) => {
   const files = [1, 2].map((index) => ({ SecretName: 'key', File: { Name: `${index}`, Future: '1' } }));
   const template = {
-    LogDriver: { Name: 'none' },
+    LogDriver: { Name: 'syslog' },
     RestartPolicy: { Condition: 'any', MaxAttempts: 3, Delay: second, Window: 0 },
   };
   const spec = service({ Init: true, StopSignal: '', Ulimits: [], Secrets: files }, template, { NameSuffix: 'a' });
@@ -292,3 +292,19 @@ await t.test(
       t.strictSame(unsupportedIn(service(container)), { warnings: [], errors: [error] }, error);
   },
 );
+
+t.test('the log driver none and the options for the mounts below a bind mount are applied', async (t) => {
+  const Mounts = ['NonRecursive', 'ReadOnlyNonRecursive', 'ReadOnlyForceRecursive'].map((option) => ({
+    Type: 'bind',
+    Source: '/',
+    Target: `/${option}`,
+    ReadOnly: true,
+    BindOptions: { [option]: true },
+  }));
+  const spec = service({ Mounts }, { LogDriver: { Name: 'none' } });
+  t.hasStrict(toStackServiceSpec(spec, { network, pullSecrets: undefined }).task, {
+    keepsNoLog: true,
+    mounts: [{ recursive: 'disabled' }, { recursive: 'writable' }, { recursive: 'readonly' }],
+  });
+  t.strictSame(unsupportedIn(spec), { warnings: [], errors: [] });
+});

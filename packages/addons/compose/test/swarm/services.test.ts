@@ -516,9 +516,6 @@ await t.test('a Swarm service is rejected if it asks for a restriction that woul
   const cases = {
     'Privileges.Seccomp.Profile': { Privileges: { Seccomp: { Mode: 'custom', Profile: 'e30=' } } },
     'Privileges.SELinuxContext.Level': { Privileges: { SELinuxContext: { Level: 's0:c1' } } },
-    'Mounts.BindOptions.NonRecursive': {
-      Mounts: [{ Type: 'bind', Source: '/', Target: '/a', BindOptions: { NonRecursive: true } }],
-    },
   };
   for (const [path, settings] of Object.entries(cases))
     t.match(await call(create, serviceSpec('web', settings)), refusal(400, `${path} is not supported`));

@@ -60,6 +60,8 @@ export interface DockerMountOptions {
   readonly flags?: readonly MountFlag[] | undefined;
   /** Rejects a hostPath that does not exist, instead of creating it. */
   readonly mustExist?: boolean | undefined;
+  /** Mounts a hostPath without the mounts below it. */
+  readonly omitsSubmounts?: boolean | undefined;
   /** Replaces a memory-backed emptyDir with a new tmpfs at each start. The value is the mode of its root. */
   readonly tmpfsMode?: number | undefined;
   /** The owner of such a tmpfs, or of a file that is mounted from a Secret or ConfigMap. Default: root. */
@@ -102,6 +104,8 @@ export interface DockerOptions {
   readonly maxRestarts?: number | undefined;
   /** The Docker networks on which DNS aliases are looked up, in order. */
   readonly searchedNetworks?: readonly string[] | undefined;
+  /** Gives the first container no log. Its output reaches only the clients that are attached. */
+  readonly keepsNoLog?: boolean | undefined;
   /** Runs the first container's command as a child of an init process, which reaps orphaned processes. */
   readonly init?: boolean | undefined;
   /**
@@ -186,6 +190,7 @@ const isDnsLabel = (value: unknown): boolean => typeof value === 'string' && /^[
 const isMountOptions = objectOf<DockerMountOptions>({
   flags: isMountFlagList,
   mustExist: isFlag,
+  omitsSubmounts: isFlag,
   tmpfsMode: integerUpTo(0o7777),
   owner: objectOf({ uid: isCount, gid: isCount }, 'uid', 'gid'),
 });
@@ -215,6 +220,7 @@ const parse = createParser<DockerOptions>({
   hasRunPreStop: isFlag,
   maxRestarts: isCount,
   searchedNetworks: listOf(isDnsLabel),
+  keepsNoLog: isFlag,
   init: isFlag,
   stopSignal: (value) => typeof value === 'string' && /^[A-Z0-9+]{1,12}$/.test(value),
   ulimits: listOf(isUlimit, ulimitNames.length),

@@ -150,6 +150,7 @@ const rules: Readonly<Record<string, (value: unknown) => boolean>> = {
   'SecurityContext.seccompProfile': confines,
   // The API accepts an empty profile name, which must not be treated as if no profile were set (CVE-2023-2431).
   'SeccompProfile.localhostProfile': (value) => value !== undefined,
+  'VolumeMount.recursiveReadOnly': (value) => value === 'Enabled',
   'VolumeMount.mountPropagation': (value) => value === 'Bidirectional',
   'SecurityContext.allowPrivilegeEscalation': (value) => value === false,
 };

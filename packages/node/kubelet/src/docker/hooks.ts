@@ -2,12 +2,13 @@
  * The hooks through which a pod's Docker options change what the kubelet does, one for each stage of the pod's life. For a
  * pod without these options, each gives Kubernetes' behavior. Only this folder reads the options, as a lint rule ensures.
  */
-import { type Pod, dockerAnnotation, dockerOptionsOf } from '@flotilla/api';
+import { type Container, type Pod, dockerAnnotation, dockerOptionsOf } from '@flotilla/api';
 import { findOtherNetwork, withProcessOptions } from './container-options.ts';
 import {
   dockerConditions,
   dockerUserName,
   isFilledFromImage,
+  isFirst,
   needsDockerSettings,
   probesFromImageHealthcheck,
   unmountedImageVolumes,
@@ -26,6 +27,8 @@ export const admissionHooks = {
 export const volumeHooks = {
   checkBindSource,
   isFilledFromImage,
+  /** In Docker, unlike in Kubernetes, the mounts below a read-only mount are read-only by default. */
+  protectsSubmounts: ({ metadata }: Pod): boolean => metadata.annotations?.[dockerAnnotation] !== undefined,
   protectedClaims: (pod: Pod): readonly string[] => dockerOptionsOf(pod).protectedClaims ?? [],
 };
 
@@ -49,6 +52,7 @@ export const networkHooks = {
 export const runHooks = {
   withProcessOptions,
   conditions: dockerConditions,
+  keepsLog: (pod: Pod, container: Container): boolean => !(dockerOptionsOf(pod).keepsNoLog && isFirst(pod, container)),
   /** Kubernetes ignores a probe that could not run, whereas Docker counts such a health check as failed. */
   countsProbeErrors: (pod: Pod): boolean => Boolean(dockerOptionsOf(pod).healthcheck),
   /** A replica's status tells a health check that has not succeeded yet from one that has failed. */

@@ -17,9 +17,16 @@ export function withMountOptions(mounts: readonly Mount[], pod: Pod): readonly M
   );
   return mounts.map((mount) => {
     const path = mount.container_path;
-    const { flags, tmpfsMode: mode, owner } = byPath[path] ?? {};
-    const { emptyDir, secret, configMap } = volumeAt.get(path) ?? {};
-    const changed = { ...mount, ...(flags && { flags }), ...(owner && { owner }) };
+    const { flags, tmpfsMode: mode, owner, omitsSubmounts } = byPath[path] ?? {};
+    const { emptyDir, secret, configMap, hostPath } = volumeAt.get(path) ?? {};
+    if (omitsSubmounts && !hostPath)
+      throw new OperatingError('CONTAINER_CONFIG', `${path} can't omit submounts: it is not the mount of a hostPath`);
+    const changed = {
+      ...mount,
+      ...(flags && { flags }),
+      ...(owner && { owner }),
+      ...(omitsSubmounts && { omits_submounts: true }),
+    };
     if (mode === undefined) {
       // In any other volume, a container could replace the file with a symlink to a file of the host.
       if (!owner || ((secret ?? configMap) && mount.is_sub_path && statSync(mount.host_path).isFile())) return changed;

@@ -30,6 +30,7 @@ export interface ContainerView {
   readonly exitCode: number;
   readonly reason: string;
   readonly message: string;
+  /** Empty if the container has no log. */
   readonly logPath: string;
   readonly createdFrom?: CreatedFrom | undefined;
   readonly user?: ContainerStatus['user'];
@@ -46,6 +47,8 @@ export interface CreatedFrom {
   readonly probes?: Probes | undefined;
   /** How often the pod had restarted all its containers (`restart-rounds.ts`). Default: 0. */
   readonly round?: number | undefined;
+  /** The paths of the mounts that are recursively read-only. Default: none. */
+  readonly recursiveMounts?: readonly string[] | undefined;
 }
 
 export interface PodView {
@@ -114,9 +117,9 @@ const annotation = 'flotilla.container.made-from';
 
 export function createdFromAnnotation(
   { image = '', resources = {} }: Container,
-  { probes, round }: Pick<CreatedFrom, 'probes' | 'round'> = {},
+  more: Omit<CreatedFrom, 'image' | 'resources'> = {},
 ): Readonly<Record<string, string>> {
-  return { [annotation]: JSON.stringify({ image, resources, probes, round }) };
+  return { [annotation]: JSON.stringify({ image, resources, ...more }) };
 }
 
 /**

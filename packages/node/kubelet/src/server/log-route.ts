@@ -37,6 +37,7 @@ export async function serveLog(
   const previous = queryFlag(query, 'previous') === true;
   const found = (await startedContainers(runtime, target))[previous ? 1 : 0];
   const path = found && (await runtime.containerStatus({ container_id: found.id })).status.log_path;
+  if (path === '') throw new HttpProblem(400, 'configured logging driver does not support reading');
   const [pod, replicaId] = [findPod(pods(), target), query.get(replicaLogParameter)];
   const ofReplica = pod && replicaId !== null ? replicas?.findLog(pod, replicaId) : undefined;
   const log = ofReplica ?? (path === undefined ? undefined : { path });

@@ -66,7 +66,7 @@ function containerStatus(container: Container, sources: StatusSources, kind: Con
   const waiting = sources.waitingOf(container.name);
   const running = latest?.state === 'CONTAINER_RUNNING';
   const image = latest?.createdFrom?.image ?? container.image ?? '';
-  const common = { name: container.name, image, imageID: latest?.imageRef ?? '', ...mountsOf(container) };
+  const common = { name: container.name, image, imageID: latest?.imageRef ?? '', ...mountsOf(container, latest) };
   if (!latest) {
     // The runtime has no record of the container. If the pod's status says that it has terminated, the record was lost,
     // so keep that status.
@@ -107,13 +107,19 @@ function sizeOf(resources: ResourceRequirements): Pick<ContainerStatus, 'resourc
   return { resources, ...(requests && { allocatedResources: requests }) };
 }
 
-function mountsOf({ volumeMounts = [] }: Container): Pick<ContainerStatus, 'volumeMounts'> {
+function mountsOf(
+  { volumeMounts = [] }: Container,
+  latest: ContainerView | undefined,
+): Pick<ContainerStatus, 'volumeMounts'> {
   if (volumeMounts.length === 0) return {};
   return {
     volumeMounts: volumeMounts.map(({ name, mountPath, readOnly }) => ({
       name,
       mountPath,
-      ...(readOnly === true && { readOnly, recursiveReadOnly: 'Disabled' }),
+      ...(readOnly === true && {
+        readOnly,
+        recursiveReadOnly: latest?.createdFrom?.recursiveMounts?.includes(mountPath) ? 'Enabled' : 'Disabled',
+      }),
     })),
   };
 }

@@ -1,7 +1,7 @@
 /** Converts a container's `volumeMounts` to CRI mounts, and creates their mount points. */
 import { existsSync, realpathSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import type { Container, Pod } from '@flotilla/api';
+import type { Container, Pod, VolumeMount } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { Mount, MountPropagation } from '@flotilla/cri';
 import { isBelow } from '@flotilla/linux';
@@ -23,6 +23,8 @@ export interface MountSources {
   /** Maps the name of each image volume to the ID of its image. */
   readonly volumeImages: ReadonlyMap<string, string>;
   readonly variables: ReadonlyMap<string, string>;
+  /** True if the runtime can make the mounts below a volume read-only. Default: false. */
+  readonly hasRecursiveReadOnly?: boolean;
 }
 
 /**
@@ -31,15 +33,11 @@ export interface MountSources {
  */
 export function buildContainerMounts(
   container: Container,
-  { pod, volumes, volumeImages, variables }: MountSources,
+  { pod, volumes, volumeImages, variables, hasRecursiveReadOnly }: MountSources,
 ): Mount[] {
   const spend = execBudget('subPaths');
   const mounts = (container.volumeMounts ?? []).map((mount): Mount => {
     const { name, mountPath, subPath, subPathExpr, readOnly = false, mountPropagation = 'None' } = mount;
-    if (mount.recursiveReadOnly === 'Enabled') {
-      const message = `volume "${name}" requested recursive read-only mode, but it is not supported by the runtime`;
-      throw new OperatingError('CONTAINER_CONFIG', message);
-    }
     const within = subPath || (subPathExpr ? expandVariables(subPathExpr, variables, spend) : '');
     const image = volumeImages.get(name);
     if (image !== undefined) {
@@ -61,6 +59,7 @@ export function buildContainerMounts(
       container_path: mountPath,
       ...source,
       readonly,
+      ...(hasRecursiveReadOnly && wantsRecursiveReadOnly(pod, mount) && { recursive_read_only: true }),
       ...(propagation && { propagation }),
       ...(volumeHooks.isFilledFromImage(pod, name) && { fills_from_image: true }),
     };
@@ -76,6 +75,10 @@ function isReadOnly({ spec }: Pod, name: string): boolean {
   const volume = spec.volumes?.find((one) => one.name === name);
   if (!volume) return false;
   return toProjectedSource(volume) !== undefined || (volume.persistentVolumeClaim ?? volume.csi)?.readOnly === true;
+}
+
+function wantsRecursiveReadOnly(pod: Pod, { readOnly, recursiveReadOnly: mode }: VolumeMount): boolean {
+  return readOnly === true && (mode === undefined ? volumeHooks.protectsSubmounts(pod) : mode !== 'Disabled');
 }
 
 function depthOf({ container_path: path }: Mount): number {

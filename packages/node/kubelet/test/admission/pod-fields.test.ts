@@ -131,6 +131,17 @@ t.test(
         /\.localhostProfile$/,
       ],
       [{ securityContext: { seccompProfile: { type: 'Localhost', localhostProfile: '' } } }, /\.localhostProfile$/],
+      [
+        {
+          volumes: [{ name: 'files', emptyDir: {} }],
+          containers: [
+            main(['true'], {
+              volumeMounts: [{ name: 'files', mountPath: '/files', readOnly: true, recursiveReadOnly: 'Enabled' }],
+            }),
+          ],
+        },
+        /\.recursiveReadOnly$/,
+      ],
       [{ containers: [huge] }, /: hugepages-2Mi$/],
       [
         {

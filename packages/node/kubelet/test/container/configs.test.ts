@@ -62,7 +62,7 @@ function openConfigs(f: Fixture, { options, image, targetId, ...sketch }: Case) 
     fake({
       ...f.context,
       node,
-      nodeRuntime: {},
+      nodeRuntime: { rejects: [] },
       seccompDefault: true,
       podsDirectory: f.path('pods'),
       logsDirectory: '/logs',
@@ -152,7 +152,11 @@ t.test('a sandbox gets the identity, namespaces, ports, names and limits of its 
       },
     ],
     [
-      { options: { nodeRuntime: { ownUser: 1000 } }, volumes: [{ hostPath: {} }], main: { env: [{ value: '1000' }] } },
+      {
+        options: { nodeRuntime: { ownUser: 1000, rejects: [] } },
+        volumes: [{ hostPath: {} }],
+        main: { env: [{ value: '1000' }] },
+      },
       { may_keep_ids: true },
     ],
     [{ subdomain: 'sub', setHostnameAsFQDN: true }, { hostname: 'web.sub.shop.svc.cluster.local' }],
@@ -176,6 +180,7 @@ t.test('a container gets its image, command, files, devices and resources', asyn
   await checkCases(t, (given: Case) => openConfigs(f, given).ofContainer(), [
     [{}, { metadata: { name: 'main', attempt: 2 }, labels: { ...labels, 'io.kubernetes.container.name': 'main' } }],
     [{}, { image: { image: 'sha', user_specified_image: 'app:1' }, log_path: 'main/2.log' }],
+    [{ docker: { keepsNoLog: true } }, { log_path: '' }],
     [{}, { command: [], args: [], stdin: false, tty: false, mounts: [terminationLog, hosts] }],
     [{}, { linux: { resources: { cpu_shares: 2, oom_score_adj: 1000 } }, user_files: undefined }],
     [
@@ -194,7 +199,7 @@ t.test('a container gets its image, command, files, devices and resources', asyn
         mounts: [...mounts, terminationLog, hosts],
       },
     ],
-    [{ options: { nodeRuntime: { ownUser: 1000 } } }, { user_files: { is_requested: false } }],
+    [{ options: { nodeRuntime: { ownUser: 1000, rejects: [] } } }, { user_files: { is_requested: false } }],
     [
       { image: { id: 'sha' }, options: { replicas: { acquire: f.spy('acquire', () => '/layer') } } },
       { kept_layer: '/layer' },

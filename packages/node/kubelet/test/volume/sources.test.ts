@@ -621,3 +621,22 @@ t.test("a pod may keep the user's IDs only if it asks for them and has what Pod 
     [adding('ALLOW'), false],
   ]);
 });
+
+t.test('the mounts below a read-only volume are protected on request, and for Docker by default', async (t) => {
+  const protects = (pod: ReturnType<typeof podWith>, hasRecursiveReadOnly: boolean) => {
+    const volumeMounts = [undefined, 'Disabled', 'IfPossible', 'Enabled'].map((mode) => ({
+      name: 'data',
+      mountPath: `/${mode}`,
+      readOnly: true,
+      ...(mode && { recursiveReadOnly: mode }),
+    }));
+    const sources = { pod, volumes: new Map([['data', '/data']]), volumeImages: new Map(), variables: new Map() };
+    return buildContainerMounts({ name: 'main', volumeMounts }, { ...sources, hasRecursiveReadOnly })
+      .filter((mount) => mount.recursive_read_only)
+      .map((mount) => mount.container_path);
+  };
+  const ofDocker = podWith({ docker: {} });
+  t.strictSame(protects(podWith({}), true), ['/IfPossible', '/Enabled']);
+  t.strictSame(protects(ofDocker, true), ['/undefined', '/IfPossible', '/Enabled']);
+  t.strictSame(protects(ofDocker, false), []);
+});

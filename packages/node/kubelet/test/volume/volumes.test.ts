@@ -363,17 +363,3 @@ t.test(
     }
   },
 );
-
-t.test('the kubelet rejects a mount with recursiveReadOnly: Enabled, and accepts IfPossible', async (t) => {
-  const bench = await openKubelet(t);
-  for (const [name, recursiveReadOnly] of Object.entries({ must: 'Enabled', may: 'IfPossible' })) {
-    const volumeMounts = [{ name: 'files', mountPath: '/files', readOnly: true, recursiveReadOnly }];
-    await bench.createPod(name, {
-      restartPolicy: 'Never',
-      volumes: [{ name: 'files', emptyDir: {} }],
-      containers: [reader('echo runs', { volumeMounts } as Partial<Container>)],
-    });
-  }
-  t.match(await bench.configErrorOf('must'), /volume "files" requested recursive read-only mode/);
-  t.equal(await output(bench, 'may'), 'runs\n');
-});

@@ -70,6 +70,7 @@ export const linuxConstants: Readonly<Record<string, number>> = {
   ST_NODEV: 4,
   ST_NOEXEC: 8,
   MNT_DETACH: 2,
+  MOUNT_ATTR_RDONLY: 1,
   MOUNT_ATTR_NODEV: 4,
   MOUNT_ATTR_IDMAP: 0x10_0000,
   MOVE_MOUNT_F_EMPTY_PATH: 4,

@@ -183,37 +183,44 @@ sub open_source {
   ($opened, -d $opened ? 'stage' : 'stage-file');
 }
 
-# Adds nodev to all mounts below a directory, such as the host's /dev inside a volume of the host's root directory.
+# Adds `nodev` or `ro` to all mounts below a directory, such as the host's /dev in a volume of the host's root directory.
 # Before Linux 5.12, which added mount_setattr, each mount is remounted separately.
-sub forbid_devices {
-  my ($stage) = @_;
-  my $attributes = pack 'Q4', MOUNT_ATTR_NODEV, 0, 0, 0;
+sub restrict_submounts {
+  my ($stage, $flag) = @_;
+  my $attributes = pack 'Q4', $flag eq 'ro' ? MOUNT_ATTR_RDONLY : MOUNT_ATTR_NODEV, 0, 0, 0;
   return if !-d $stage || try_call('mount_setattr', AT_FDCWD, "$stage", AT_RECURSIVE, $attributes, length $attributes);
   my $top = readlink path_of(my $opened = open_path($stage, 0));
   open my $table, '<', '/proc/self/mountinfo' or die "/proc/self/mountinfo: $!\n";
-  my @points = map { (split / /)[4] =~ s/\\(\d{3})/chr oct $1/ger } grep { (split / /)[5] !~ /nodev/ } <$table>;
+  my @points = map { (split / /)[4] =~ s/\\(\d{3})/chr oct $1/ger } grep { (split / /)[5] !~ /\b$flag\b/ } <$table>;
   # A mount that is hidden under another mount is unreachable, so it is skipped. Its path is either missing or not a
   # mount point (EINVAL).
   for my $point (grep { index($_, "$top/") == 0 && -e } @points) {
-    eval { restrict($point, 'nodev'); 1 } or $! == EINVAL or die $@;
+    eval { restrict($point, $flag); 1 } or $! == EINVAL or die $@;
   }
 }
 
 # Sets a volume's mount flags at the staging point, which no container can reach, and then moves the mount to its path
-# in the container.
+# in the container. Besides mount flags, the options are `idmap`, `rro` (the mounts below are read-only too) and
+# `norec` (they are left out).
 sub leave_stage {
   my ($stage, $source, $path, $options) = @_;
-  restrict($stage, $options =~ s/,?idmap//r);
-  forbid_devices($stage) if $options =~ /nodev/;
+  restrict($stage, $options =~ s/,?(?:idmap|rro|norec)//gr);
+  restrict_submounts($stage, 'nodev') if $options =~ /nodev/;
+  restrict_submounts($stage, 'ro') if $options =~ /rro/;
   my $target = open_in_root($path, !-d $stage);
   try_mount($stage, path_of($target), '', 'move') or die "failed to mount $source at $path: $!\n";
 }
 
+sub recursion_of { ($_[0] // '') =~ /norec/ ? 0 : AT_RECURSIVE }
+
 sub mount_bind {
   my ($source, $path, $options, $propagates) = @_;
   my ($opened, $stage) = open_source($source);
-  if ($options =~ /idmap/) { mount_mapped(path_of($opened), $stage, $source) }
-  else { must_mount(path_of($opened), $stage, '', 'rbind') }
+  if ($options =~ /idmap/) { mount_mapped(path_of($opened), $stage, $source, $options) }
+  elsif ($options !~ /norec/) { must_mount(path_of($opened), $stage, '', 'rbind') }
+  elsif (!try_mount(path_of($opened), $stage, '', 'bind')) {
+    die "failed to mount $source without the mounts below it ($!): only root may uncover what they hide\n";
+  }
   must_mount('', $stage, '', 'rprivate') unless $propagates;
   leave_stage($stage, $source, $path, $options);
 }
@@ -250,7 +257,7 @@ sub mount_from_machine {
   # namespace files, which snapd keeps in /run, and which could not be attached in the container's namespace.
   call('unshare', CLONE_NEWNS);
   my ($opened, $stage) = open_source($source);
-  my $flags = OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_EMPTY_PATH | AT_RECURSIVE;
+  my $flags = OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_EMPTY_PATH | recursion_of($options);
   my $tree = syscall(syscall_number('open_tree'), fileno $opened, $empty, $flags);
   $tree >= 0 or die "failed to clone the mount at $source: $!\n";
   map_tree($tree, $source) if $options =~ /idmap/;

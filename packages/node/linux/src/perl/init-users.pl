@@ -49,8 +49,9 @@ sub map_tree {
 
 # Mounts an idmapped clone of a path at the target.
 sub mount_mapped {
-  my ($path, $target, $source) = @_;
-  my $tree = syscall(syscall_number('open_tree'), AT_FDCWD, "$path", OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE);
+  my ($path, $target, $source, $options) = @_;
+  my $flags = OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | recursion_of($options);
+  my $tree = syscall(syscall_number('open_tree'), AT_FDCWD, "$path", $flags);
   $tree >= 0 or die "failed to clone the mount at $source: $!\n";
   map_tree($tree, $source);
   call('move_mount', $tree, '', AT_FDCWD, "$target", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_SYMLINKS);

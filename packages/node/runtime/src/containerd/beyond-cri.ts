@@ -6,7 +6,7 @@
 import { lchownSync } from 'node:fs';
 import { constants } from 'node:os';
 import { type Clock, OperatingError, sleep } from '@flotilla/base';
-import type { ContainerConfig } from '@flotilla/cri';
+import type { ContainerConfig, Mount } from '@flotilla/cri';
 import { parseSignal } from '@flotilla/linux';
 import { runtime } from '@flotilla/wire/cri';
 import { tmpfsOptions } from '../tmpfs-options.ts';
@@ -37,11 +37,16 @@ export async function completeSpec({ native }: CriClient, id: string, config: Co
   const { rlimits = [], max_pids: maxPids, mounts, network } = config;
   for (const { host_path: path, owner, tmpfs } of mounts) if (owner && !tmpfs) lchownSync(path, owner.uid, owner.gid);
   const editsProcess = rlimits.length > 0 || maxPids !== undefined || config.unset_envs !== undefined;
-  if (!editsProcess && !mounts.some(({ flags, tmpfs }) => flags ?? tmpfs) && !network) return;
+  if (!editsProcess && !mounts.some(needsEdit) && !network) return;
   const read = (containerId: string): Promise<string> =>
     withRuntimeErrors(native.readSpec(containerId), 'INVALID_CONTAINER');
   const ownerSpec = network?.type === 'container' ? await read(network.container_id) : undefined;
   await withRuntimeErrors(native.writeSpec(id, editSpec(await read(id), config, ownerSpec)), 'INVALID_CONTAINER');
+}
+
+/** CRI has `recursive_read_only`, but only since containerd 2.0, and only for a mount without propagation. */
+function needsEdit({ flags, tmpfs, recursive_read_only, omits_submounts }: Mount): boolean {
+  return [flags, tmpfs, recursive_read_only, omits_submounts].some(Boolean);
 }
 
 /**
@@ -67,7 +72,9 @@ export function editSpec(text: string, config: ContainerConfig, ownerText?: stri
     const wanted = byPath.get(destination);
     if (wanted?.tmpfs)
       return { destination, type: 'tmpfs', source: 'tmpfs', options: tmpfsOptions(wanted, wanted.owner) };
-    return wanted?.flags ? { ...mount, options: [...options, ...wanted.flags] } : mount;
+    if (!wanted || !needsEdit(wanted)) return mount;
+    const kept = options.map((option) => (option === 'rbind' && wanted.omits_submounts ? 'bind' : option));
+    return { ...mount, options: [...kept, ...(wanted.flags ?? []), ...(wanted.recursive_read_only ? ['rro'] : [])] };
   });
   const others = spec.linux.namespaces.filter(({ type }) => type !== 'network');
   if (network?.type === 'loopback') {

@@ -5,7 +5,7 @@
  */
 import { type Clock, type Logger, OperatingError, createTaskGroup, dialTcp, errorMessageOf } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
-import { defaultLogLimits, type NodeRuntime, groupsPolicyField } from '@flotilla/cri';
+import { defaultLogLimits, type NodeRuntime, groupsPolicyField, recursiveReadOnlyField } from '@flotilla/cri';
 import { childCgroup, hasSystemd, processesInCgroup } from '@flotilla/linux';
 import { type RegistrySettings, readRegistrySettings } from '@flotilla/oci';
 import { fileOwners } from '../file-owners.ts';
@@ -23,6 +23,7 @@ import { statsFromWire } from './from-wire.ts';
 import { withImageImport } from './image-import.ts';
 import { rotateLogs } from './log-rotation.ts';
 import { cgroupfsDriver, locatePodCgroup, podControllers, systemdDriver, timedDriver } from './pod-cgroups.ts';
+import { runcHasRecursiveReadOnly } from './runc-version.ts';
 import { openSubPathPins } from './sub-path-pins.ts';
 import { containerFilterToWire } from './to-wire.ts';
 
@@ -84,7 +85,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     const network_config = { pod_cidr: podCidr };
     await client.runtime.UpdateRuntimeConfig({ runtime_config: { network_config } }).catch(unavailable);
   }
-  const { usesSystemdDriver, injectsCdiDevices, hasUserNamespaces, hasGroupsPolicy } =
+  const { usesSystemdDriver, injectsCdiDevices, hasUserNamespaces, hasGroupsPolicy, hasRecursiveReadOnly } =
     await readSettings(client).catch(unavailable);
   const driver = usesSystemdDriver ? systemdDriver : cgroupfsDriver;
   if (driver === systemdDriver && !hasSystemd()) {
@@ -140,6 +141,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
       ...findRejectedFields.containerd,
       ...findSeLinuxFields(),
       ...(hasGroupsPolicy ? [] : [groupsPolicyField]),
+      ...(hasRecursiveReadOnly || (await runcHasRecursiveReadOnly()) ? [] : [recursiveReadOnlyField]),
     ],
     dial: dialTcp,
     notices: ({ signal }) => notices.read(signal),

@@ -25,6 +25,8 @@ export interface ContainerdSettings {
   readonly hasUserNamespaces: boolean;
   /** True if containerd implements `supplementalGroupsPolicy`. An older containerd would silently ignore it. */
   readonly hasGroupsPolicy: boolean;
+  /** True if containerd reports that it can make submounts read-only, which it does since version 2.0. */
+  readonly hasRecursiveReadOnly: boolean;
   /** The directories in which containerd looks for CNI plugins. Empty if it does not say. */
   readonly cniDirectories: readonly string[];
 }
@@ -38,6 +40,7 @@ export async function readSettings({ runtime }: CriClient): Promise<ContainerdSe
     injectsCdiDevices: enableCDI !== false,
     cniDirectories: [cni?.binDir ?? '', ...(cni?.binDirs ?? [])].filter((directory) => directory !== ''),
     hasGroupsPolicy: own?.supplemental_groups_policy === true,
+    hasRecursiveReadOnly: handlers.some(({ name, features }) => !name && features?.recursive_read_only_mounts === true),
     hasUserNamespaces: handlers.some(({ name, features }) => !name && features?.user_namespaces === true),
   };
 }

@@ -1,7 +1,8 @@
 /**
  * Warns about vulnerable versions of runc. Under containerd, runc creates a container's mount points and masked paths,
- * and old versions let another container of the pod redirect those mounts.
+ * and old versions let another container of the pod redirect those mounts. Also detects what runc supports.
  */
+import { release } from 'node:os';
 import { runProgram } from '@flotilla/base/child-process';
 import { isInstalled, toolEnvironment } from '@flotilla/linux';
 
@@ -35,4 +36,11 @@ export function runcVersionWarning(output: string): string | undefined {
 export async function checkRunc(): Promise<string | undefined> {
   if (!isInstalled('runc')) return undefined;
   return runcVersionWarning((await runProgram(['runc', '--version'], { env: toolEnvironment() })).stdout);
+}
+
+/** Returns true if runc can make submounts read-only. Before 1.1 it ignores the option, and it needs Linux 5.12. */
+export async function runcHasRecursiveReadOnly(): Promise<boolean> {
+  const [major = 0, minor = 0] = release().split('.').map(Number);
+  if (!isInstalled('runc') || major * 100 + minor < 512) return false;
+  return (await runProgram(['runc', 'features'], { env: toolEnvironment() })).stdout.includes('"rro"');
 }

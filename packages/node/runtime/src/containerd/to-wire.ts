@@ -130,7 +130,7 @@ export function containerConfigToWire(config: ContainerConfig, place: ContainerC
     command: [...config.command],
     args: [...config.args],
     envs: [...config.envs],
-    mounts: config.mounts.map(({ propagation = 'PROPAGATION_PRIVATE', ...mount }) => ({
+    mounts: config.mounts.map(({ propagation = 'PROPAGATION_PRIVATE', recursive_read_only: _setInSpec, ...mount }) => ({
       ...mount,
       propagation: cri.MountPropagation[propagation],
       ...(users && { uidMappings: [...users.uids], gidMappings: [...users.gids] }),

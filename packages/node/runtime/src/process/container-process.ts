@@ -113,12 +113,12 @@ export class ContainerProcess {
   constructor(record: ContainerRecord, dependencies: ContainerDependencies) {
     this.#record = record;
     this.#dependencies = dependencies;
-    const { stdin = false, tty = false, log_path: logName } = record.config;
+    const { stdin = false, tty = false } = record.config;
     this.stdio = new ContainerStdio({
       ...dependencies.stdio,
       id: record.id,
       directory: dependencies.directory,
-      logPath: logName === '' ? undefined : this.logPath,
+      logPath: this.logPath,
       // A container with a terminal always gets a stdin pipe, because its program would otherwise read EOF immediately.
       hasStdin: stdin || tty,
     });
@@ -136,8 +136,10 @@ export class ContainerProcess {
     return this.#dependencies.pod;
   }
 
+  /** Empty if the container has no log. */
   get logPath(): string {
-    return resolve(this.#dependencies.pod.config.log_directory, this.#record.config.log_path);
+    const { log_path: name } = this.#record.config;
+    return name && resolve(this.#dependencies.pod.config.log_directory, name);
   }
 
   /**

@@ -28,8 +28,8 @@ export interface StdioOptions extends NodeStdio {
   readonly id: string;
   /** The container's state directory. */
   readonly directory: string;
-  /** The path of the container's log file, or undefined to discard the output. */
-  readonly logPath: string | undefined;
+  /** The path of the container's log file, or an empty string if the output reaches only attached clients. */
+  readonly logPath: string;
   readonly hasStdin: boolean;
 }
 
@@ -38,6 +38,10 @@ export interface StdioOptions extends NodeStdio {
  * A restarted runtime reopens the pipes through them.
  */
 const waiterDescriptors = { stdin: 0, stdout: 8, stderr: 9 } as const;
+
+/** The log of a container that has none. Its limit is out of reach, so that the log process never rotates the device. */
+// oxlint-disable-next-line flotilla/finite-limit -- nothing is stored
+const noLog = { logPath: '/dev/null', limits: { logMaxBytes: Number.MAX_SAFE_INTEGER, logMaxFiles: 1 } };
 
 type Stream = keyof typeof waiterDescriptors;
 type Descriptor = number | 'ignore';
@@ -131,8 +135,7 @@ export class ContainerStdio {
    * exited.
    */
   async finish(): Promise<void> {
-    const { logs, id, logPath } = this.#options;
-    if (logPath !== undefined) await logs.finish(id);
+    await this.#options.logs.finish(this.#options.id);
     this.close();
   }
 
@@ -142,11 +145,7 @@ export class ContainerStdio {
   }
 
   get #streams(): readonly Stream[] {
-    const { hasStdin, logPath } = this.#options;
-    return [
-      ...(hasStdin ? (['stdin'] as const) : []),
-      ...(logPath === undefined ? [] : (['stdout', 'stderr'] as const)),
-    ];
+    return this.#options.hasStdin ? ['stdin', 'stdout', 'stderr'] : ['stdout', 'stderr'];
   }
 
   /** The path of a marker file that records that stdin was closed, so that a restarted runtime does not reopen it. */
@@ -162,14 +161,15 @@ export class ContainerStdio {
 
   #openLog(): void {
     const { logs, id, logPath, limits } = this.#options;
-    if (logPath === undefined || !this.#held.has('stderr')) return;
-    mkdirSync(dirname(logPath), { recursive: true });
-    closeSync(openSync(logPath, 'a', 0o640));
+    if (!this.#held.has('stderr')) return;
+    if (logPath !== '') {
+      mkdirSync(dirname(logPath), { recursive: true });
+      closeSync(openSync(logPath, 'a', 0o640));
+    }
     const stdin = this.#held.has('stdin') && { stdin: this.#pathOf('stdin') };
     logs.open({
       id,
-      logPath,
-      limits,
+      ...(logPath === '' ? noLog : { logPath, limits }),
       pipes: { ...stdin, stdout: this.#pathOf('stdout'), stderr: this.#pathOf('stderr') },
     });
   }
@@ -185,7 +185,6 @@ export class ContainerStdio {
 
   async #makeFifos(): Promise<readonly number[]> {
     const paths = this.#streams.map((stream) => resolve(this.#options.directory, stream));
-    if (paths.length === 0) return [];
     const { code, stderr } = await runProgram([findTool('mkfifo') ?? 'mkfifo', '-m', '600', ...paths]);
     if (code !== 0) throw new OperatingError('PIPE_FAILED', `failed to create the container's pipes: ${stderr.trim()}`);
     return paths.map(openReader);

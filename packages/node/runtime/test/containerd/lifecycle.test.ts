@@ -222,6 +222,14 @@ t.test(
       mounts: [{ options: ['noexec'] }],
       linux: { resources: { pids: { limit: 9 } } },
     });
+    const bound = specOf('own').replace('"source"', '"options":["rbind","ro"],$&');
+    for (const [more, options] of [
+      [{ recursive_read_only: true }, ['rbind', 'ro', 'rro']],
+      [{ omits_submounts: true }, ['bind', 'ro']],
+    ] as const) {
+      const config = containerConfig([], { mounts: [{ ...mounts[0], flags: [], ...more }] });
+      t.match(editSpec(bound, config), `"options":${JSON.stringify(options)}`);
+    }
     const unsetting = containerConfig([], { unset_envs: ['A', 'B'], envs: [{ key: 'B', value: 'own' }] });
     const withVariables = specOf('own').replace('"rlimits"', '"env":["A=1=2","AB=3","B=own"],$&');
     t.match(editSpec(withVariables, unsetting), '"env":["AB=3","B=own"]');

@@ -66,7 +66,7 @@ t.test(
       exit_code: 0,
       reason: '',
       message: '',
-      log_path: config.log_directory,
+      log_path: '',
     };
     await containers.stopContainer({ ...request, timeout: 0 });
     t.strictSame(await status(id), waiting);

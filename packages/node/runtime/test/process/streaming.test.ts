@@ -234,3 +234,13 @@ t.test("on macOS, a container's background processes and exec commands end with 
   onMac.restore();
   await until(() => !pids.some(processRuns));
 });
+
+t.test('the output of a container without a log reaches an attached client', onLinux, async (t) => {
+  const { containers, start, streaming } = await openStreaming(t);
+  const id = await start('read line; echo "got $line"; exec sleep 3600', { log_path: '', stdin: true });
+  const program = await streaming().attach({ container_id: id, stdin: true });
+  program.stdin?.write('it\n');
+  t.equal(await nextChunk(program.stdout), 'got it\n');
+  t.equal((await containers.containerStatus({ container_id: id })).status.log_path, '');
+  program.leave();
+});

@@ -41,8 +41,7 @@ export async function openContainers(t: Test, parts: Partial<Isolation> = {}, po
   const { pod_sandbox_id: podId } = await current.runPodSandbox({ config });
   const status = async (id: string) => (await current.containerStatus({ container_id: id })).status;
   /**
-   * Creates a container that runs a shell script, and returns its ID. To avoid starting the process that writes logs,
-   * the container has no log unless `more` sets `log_path`.
+   * Creates a container that runs a shell script, and returns its ID. It has no log unless `more` sets `log_path`.
    */
   const create = async (script: string, more: Partial<ContainerConfig> = {}, sandbox = podId): Promise<string> => {
     const request = {

@@ -19,7 +19,7 @@ const fileReference = all('source target uid gid mode');
 const service: Keys = {
   ...all(`annotations attach cap_add cap_drop cgroup command container_name cpu_period cpu_quota cpu_shares cpus depends_on devices dns
     dns_opt dns_search domainname entrypoint environment expose extra_hosts group_add hostname image init ipc isolation label_file
-    labels links mem_limit mem_reservation network_mode pid pids_limit platform ports post_start pre_start pre_stop privileged profiles
+    labels links logging mem_limit mem_reservation network_mode pid pids_limit platform ports post_start pre_start pre_stop privileged profiles
     pull_policy read_only restart runtime scale security_opt shm_size stdin_open stop_grace_period stop_signal sysctls tmpfs tty
     ulimits user userns_mode uts volumes_from working_dir`),
   build: {
@@ -48,7 +48,7 @@ const service: Keys = {
     ...all('consistency read_only source target type'),
     // `selinux` (`:z`) is accepted without a warning. Containers have no SELinux labels here, so there is nothing to
     // relabel.
-    bind: all('create_host_path propagation selinux'),
+    bind: all('create_host_path propagation recursive selinux'),
     tmpfs: all('mode size'),
     volume: all('nocopy subpath'),
   },

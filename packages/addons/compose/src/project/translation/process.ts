@@ -28,6 +28,7 @@ export function translateProcess(subject: Subject): Partial<Task> {
     init: service.init || undefined,
     ulimits: unlessEmpty(ulimitsOf(subject)),
     maxPids: maxPidsOf(subject),
+    keepsNoLog: keepsNoLog(subject),
     sysctls: unlessEmpty(sysctlsOf(subject)),
     postStart: hookCommand('post_start', subject),
     preStop: hookCommand('pre_stop', subject),
@@ -98,4 +99,9 @@ function hookCommand(key: 'post_start' | 'pre_stop', { service, refuse }: Subjec
     return `(${steps.map((words) => words.map(shellQuote).join(' ')).join(' && ')})`;
   });
   return ['/bin/sh', '-c', lines.join(' && ')];
+}
+
+function keepsNoLog({ service: { logging: { driver, options = {} } = {} }, warn }: Subject): true | undefined {
+  if (driver === 'none') return true;
+  return driver || Object.keys(options).length > 0 ? warn('logging', 'ignored: not supported') : undefined;
 }

@@ -172,10 +172,6 @@ function bindOf(mount: ServiceMount, path: readonly string[], context: Context):
   const { project, warn } = context;
   const target = posix.resolve('/', mount.target);
   if (basename(source) === 'docker.sock') return warn(path, `${source} is ignored: there is no Docker Engine`);
-  if (bind?.recursive === 'disabled' || bind?.recursive === 'readonly') {
-    const problem = `recursive: ${bind.recursive} is not supported, and the mounts below ${source} would be exposed`;
-    throw invalidFileError(project.positionOf(path), problem);
-  }
   if (bind?.propagation?.endsWith('shared'))
     warn(path, `what the service mounts below ${target} does not appear on the machine`);
   const hostPath = {
@@ -184,6 +180,7 @@ function bindOf(mount: ServiceMount, path: readonly string[], context: Context):
     target,
     readOnly: mount.read_only || undefined,
     mustExist: !bind || bind.create_host_path === false || undefined,
+    recursive: bind?.recursive === 'enabled' ? undefined : bind?.recursive,
     followsHost: /(slave|shared)$/.test(bind?.propagation ?? '') || undefined,
   } as const;
   if (context.sharesFiles) {

@@ -109,6 +109,12 @@ const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
   ],
   security: [
     ['user: "1:2", read_only: true, privileged: true', { user: '1:2', readOnly: true, privileged: true }],
+    ['logging: {driver: none}', { keepsNoLog: true }],
+    ['logging: {driver: syslog}', {}, 'logging: ignored: not supported'],
+    [
+      'volumes: [{type: bind, source: /etc, target: /a, read_only: true, bind: {recursive: readonly}}]',
+      { mounts: [{ type: 'bind', source: '/etc', target: '/a', readOnly: true, recursive: 'readonly' }] },
+    ],
     ['cap_add: [A], cap_drop: [B]', { capAdd: ['A'], capDrop: ['B'] }],
     [
       'group_add: [10, a1, 1a]',

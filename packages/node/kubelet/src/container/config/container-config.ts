@@ -11,6 +11,7 @@ import {
   type UserNamespaceOption,
   sharedLimitsAnnotation,
 } from '@flotilla/cri';
+import { runHooks } from '../../docker/hooks.ts';
 import { hasPodLevelResources } from '../../pod/pod-limits.ts';
 import { allContainers, expandVariables, graceSecondsAnnotation, graceSecondsOf } from '../../pod/pod-spec.ts';
 import { execBudget } from '../../pod/size-budget.ts';
@@ -102,6 +103,8 @@ export function containerConfig(input: ContainerInput): ContainerConfig {
   const spend = execBudget('arguments', pod);
   const expandAll = (argv: readonly string[] | undefined): string[] =>
     (argv ?? []).map((argument) => expandVariables(argument, variables, spend));
+  const mounts = buildContainerMounts(container, input);
+  const recursiveMounts = mounts.flatMap((mount) => (mount.recursive_read_only ? mount.container_path : []));
   return {
     metadata: { name: container.name, attempt },
     image: { image: imageRef, user_specified_image: container.image ?? '' },
@@ -109,10 +112,14 @@ export function containerConfig(input: ContainerInput): ContainerConfig {
     args: expandAll(container.args),
     working_dir: container.workingDir ?? '',
     envs: [...variables].map(([key, value]) => ({ key, value })),
-    mounts: [...buildContainerMounts(container, input), ...ownMounts],
+    mounts: [...mounts, ...ownMounts],
     labels: { ...podLabels(podIdentityOf(pod)), [containerNameLabel]: container.name },
-    annotations: createdFromAnnotation(container, { probes: input.imageProbes, round: input.round }),
-    log_path: join(container.name, `${attempt}.log`),
+    annotations: createdFromAnnotation(container, {
+      probes: input.imageProbes,
+      round: input.round,
+      ...(recursiveMounts.length > 0 && { recursiveMounts }),
+    }),
+    log_path: runHooks.keepsLog(pod, container) ? join(container.name, `${attempt}.log`) : '',
     stdin: container.stdin === true,
     stdin_once: container.stdinOnce === true,
     tty: container.tty === true,

@@ -8,7 +8,14 @@ import { join } from 'node:path';
 import { type Container, type Pod } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
-import type { ContainerConfig, Image, NodeRuntime, PodSandboxConfig, RuntimeService } from '@flotilla/cri';
+import {
+  type ContainerConfig,
+  type Image,
+  type NodeRuntime,
+  type PodSandboxConfig,
+  type RuntimeService,
+  recursiveReadOnlyField,
+} from '@flotilla/cri';
 import { applyEdits } from '../../devices/container-edits.ts';
 import type { DeviceManager } from '../../devices/device-manager.ts';
 import type { NodeDescription } from '../../node/node-description.ts';
@@ -59,7 +66,7 @@ export interface RuntimeConfigsOptions extends DockerOptionsContext {
   readonly seccompDefault: boolean;
   readonly replicas: Pick<Replicas, 'acquire'>;
   readonly plainProcesses: NodeRuntime['plainProcesses'];
-  readonly nodeRuntime: Pick<NodeRuntime, 'ownUser'>;
+  readonly nodeRuntime: Pick<NodeRuntime, 'ownUser' | 'rejects'>;
   /** The directory that records which uid and gid ranges are allocated to pods with `hostUsers: false`. */
   readonly userRangesDirectory: string;
   /** The directory that contains the volumes of the built-in provisioner. */
@@ -92,7 +99,8 @@ const loopbackHostAddress = '127.0.1.1';
 
 export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeConfigs {
   const { client, services, node, dns, podsDirectory, logsDirectory, seccompDefault, plainProcesses } = options;
-  const { ownUser } = options.nodeRuntime;
+  const { ownUser, rejects } = options.nodeRuntime;
+  const hasRecursiveReadOnly = !rejects.includes(recursiveReadOnlyField);
   const { userRangesDirectory: claimsDirectory, provisionedDirectory } = options;
   const namesOf = (pod: Pod): PodNames =>
     podNames(pod, { nodeHostname: node.hostname, clusterDomain: dns?.clusterDomain ?? 'cluster.local' });
@@ -159,10 +167,14 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
         volumeImages,
         ownMounts,
         namespaces,
+        hasRecursiveReadOnly,
       };
       const imageProbes = imageHooks.probesFromImageHealthcheck(pod, container, image);
       const config = prepare({ ...input, imageProbes, machineMemoryBytes: node.memoryBytes, seccompDefault }, image);
-      const run = { imageId: image?.id, logPath: join(request.sandboxConfig.log_directory, config.log_path) };
+      const run = {
+        imageId: image?.id,
+        ...(config.log_path !== '' && { logPath: join(request.sandboxConfig.log_directory, config.log_path) }),
+      };
       const keptLayer = isFirst(pod, container) ? await options.replicas.acquire(pod, run, signal) : undefined;
       return {
         ...(await runHooks.withProcessOptions(applyEdits(config, edits), { pod, container, signal }, options)),

@@ -66,8 +66,12 @@ export function mountVolume(mount: Mount, context: RootContext, { hasOtherUsers 
 function bindVolume(mount: Mount, context: RootContext): Step[] {
   const { host_path: hostPath, container_path: path } = mount;
   const source = sourceOf(mount);
-  const idmap = isIdmapped(source, mount, context) ? ['idmap'] : [];
-  const options = [volumeOptions(source, mount, context), ...(mount.flags ?? []), ...idmap].filter(Boolean).join();
+  const special = [
+    isIdmapped(source, mount, context) && 'idmap',
+    mount.recursive_read_only && 'rro',
+    mount.omits_submounts && 'norec',
+  ];
+  const options = [volumeOptions(source, mount, context), ...(mount.flags ?? []), ...special].filter(Boolean).join();
   if (sharesWithMachine(mount)) {
     // No paths are masked in a `Bidirectional` volume, because the masking mounts would propagate to the host. Only a
     // privileged container can have such a volume.
