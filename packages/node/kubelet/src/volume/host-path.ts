@@ -4,9 +4,9 @@
  *
  * Tutorials use paths such as /mnt/data, which a non-root user cannot create. A node that is not a whole machine, such
  * as a node of a local cluster, then substitutes a directory inside its own state directory, much like a node of kind
- * or minikube. If the path exists on the machine, that path is always used.
+ * or minikube. A substitute that has files stays in use until the path on the machine has files too.
  */
-import { chmodSync, existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { type Dirent, chmodSync, existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import type { HostPathVolumeSource, Pod } from '@flotilla/api';
 import type { EventDraft } from '@flotilla/api-client';
@@ -98,10 +98,18 @@ function prepareHostPath({ path, type = '' }: HostPathVolumeSource, nodeRoot: st
   // A missing path without a type becomes a directory, as with other container runtimes.
   const kind: HostPathType = types[type] ?? { make: makeDirectory, what: '' };
   const own = nodeRoot === undefined ? undefined : join(nodeRoot, resolve('/', path));
-  const problem = findOrMake(path, kind);
+  const isInUse = own !== undefined && resolve(path) !== '/' && hasFiles(own);
+  // Creating the path on the machine, which may have become possible, would hide the files of its substitute.
+  const problem = findOrMake(path, isInUse ? { what: kind.what } : kind);
   if (problem === undefined) {
     checkType(path, path, kind);
-    if (own === undefined || resolve(path) === '/' || !hasContent(own)) return { path };
+    if (!isInUse) return { path };
+    if (!hasFiles(path)) {
+      checkType(own, path, kind);
+      const message = `The hostPath ${path} exists on the machine, but is empty, so the pod keeps its files in ${own}. To use the machine's path, stop the pod and move them there`;
+      return { path: own, event: { type: 'Warning', reason: 'HostPathOnNode', message } };
+    }
+    refuseUnrelated({ path, own });
     const message = `The hostPath ${path} now exists on the machine, and is mounted from there. The files that pods wrote before it existed are still in ${own}`;
     return { path, event: { type: 'Warning', reason: 'HostPathOnMachine', message } };
   }
@@ -158,7 +166,33 @@ function checkType(path: string, name: string, { test, what }: HostPathType): vo
     throw new OperatingError('MOUNT_FAILED', `hostPath type check failed: ${name} is not ${what}`);
 }
 
-function hasContent(path: string): boolean {
+/** Returns true for a file that is not empty, and for a directory with more below it than empty directories. */
+function hasFiles(path: string): boolean {
   const stats = statSync(path, { throwIfNoEntry: false });
-  return stats !== undefined && (stats.isDirectory() ? readdirSync(path).length > 0 : stats.size > 0);
+  if (!stats?.isDirectory()) return stats !== undefined && (!stats.isFile() || stats.size > 0);
+  // A directory that can't be read counts as full, because databases restrict the permissions of theirs.
+  return listEntries(path)?.some((entry) => !entry.isDirectory() || hasFiles(join(path, entry.name))) ?? true;
+}
+
+function listEntries(directory: string): readonly Dirent[] | undefined {
+  try {
+    return readdirSync(directory, { withFileTypes: true }).filter(({ name }) => name !== 'lost+found');
+  } catch (error) {
+    if (errorCodeOf(error) === 'EACCES') return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Throws if a directory has appeared on the machine after its substitute, and has none of the substitute's files. An older
+ * directory is fine: its substitute exists only as the parent of another path's.
+ */
+function refuseUnrelated({ path, own }: Record<'path' | 'own', string>): void {
+  const [real, substitute] = [statSync(path), statSync(own)];
+  if (!substitute.isDirectory() || real.birthtimeMs <= substitute.birthtimeMs) return;
+  if (listEntries(own)?.some(({ name }) => existsSync(join(path, name)))) return;
+  throw new OperatingError(
+    'MOUNT_FAILED',
+    `the hostPath ${path} now exists on the machine, without the files that pods wrote to ${own} before: move them there, or delete that directory`,
+  );
 }

@@ -1,5 +1,5 @@
 /** Tests how each kind of volume becomes a path and a mount, and the message if it cannot. */
-import { existsSync, mkdirSync, readFileSync, statSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import {
   awaitingDataAnnotation,
   keepIdAnnotation,
@@ -10,6 +10,7 @@ import {
 } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { needs } from '@flotilla/base/test/support/machine-abilities';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { sizeBudget } from '../../dist/pod/size-budget.js';
 import { createConfigWatches } from '../../dist/volume/projected/config-watches.js';
@@ -412,11 +413,20 @@ t.test('a hostPath in a project that has moved is not created again, on the mach
   ]);
 });
 
-t.test("a hostPath that the machine lacks may lie in the node's directory, and the pod is told once", (t) => {
+t.test("a hostPath that the machine lacks may lie in the node's directory, and the pod is told once", async (t) => {
   const f = new Fixture(t);
   const onNode = (name: string) => `node${f.path(name)}`;
-  for (const name of ['file', 'empty', 'a/b/file']) f.write(name);
-  for (const name of ['file', 'own/file', 'a/file']) f.write(onNode(name), 'data');
+  for (const name of ['file', 'empty', 'a/b/file']) f.write(name, 'data');
+  for (const name of ['file', 'own/file', 'a/file', 'new/rows', 'other/rows', 'copy/rows'])
+    f.write(onNode(name), 'data');
+  for (const name of ['new/lost+found', 'new/sub']) mkdirSync(f.path(name), { recursive: true });
+  // The kernel's clock for files is coarse.
+  await until(() => {
+    rmSync(f.path('other'), { recursive: true, force: true });
+    f.write('other/README');
+    return statSync(f.path('other')).birthtimeMs > statSync(f.path(onNode('other'))).birthtimeMs;
+  });
+  f.write('copy/rows');
   f.write(onNode('empty'));
   mkdirSync(f.path(onNode('a/b')));
   const prepare = openHostPaths(f, f.path('node'));
@@ -433,10 +443,19 @@ t.test("a hostPath that the machine lacks may lie in the node's directory, and t
       [f.path('a'), hidesData],
     ],
     [['', 'a/b'], [f.path('a/b')]],
+    [
+      ['DirectoryOrCreate', 'new'],
+      [f.path(onNode('new')), warningEvent('HostPathOnNode', /but is empty/)],
+    ],
+    [['', 'other'], refused(/without the files that pods wrote/)],
+    [
+      ['', 'copy'],
+      [f.path('copy'), hidesData],
+    ],
     [['', 'empty'], [f.path('empty')]],
     [['File', 'none'], refused(/is not a file; create it on the machine, or as/)],
     [
-      ['Directory', 'own'],
+      ['DirectoryOrCreate', 'own'],
       [f.path(onNode('own')), mapped],
     ],
     [['File', 'own'], refused(/is not a file$/)],
