@@ -12,6 +12,7 @@ import {
   qosClassOf,
   quantityMillis,
 } from '@flotilla/api';
+import { resizable } from '../container/granted-resources.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import { findContainerStatus } from '../pod/pod-spec.ts';
 
@@ -26,8 +27,6 @@ export interface Allocations {
    */
   findResizeShortage(question: FitCheck): ReturnType<typeof findResourceShortage>;
 }
-
-const resizable = ['cpu', 'memory'];
 
 const shortageOf = (question: FitCheck) =>
   findResourceShortage('cpu', question) ?? findResourceShortage('memory', question);

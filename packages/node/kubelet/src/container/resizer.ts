@@ -14,6 +14,7 @@ import { hasPodLevelResources, podSize, withPodLimits } from '../pod/pod-limits.
 import { isStatic } from '../pod/pod-source.ts';
 import { findContainer } from '../pod/pod-spec.ts';
 import { linuxResources } from './config/linux-resources.ts';
+import { reportedGrant, resizable, withGrantedResources } from './granted-resources.ts';
 import { type ContainerView, type PodView, readySandbox } from '../pod/pod-view.ts';
 import type { ResizeCondition } from '../status/pod-status.ts';
 
@@ -30,6 +31,8 @@ export interface Resizer {
    * @returns the containers that must be restarted to be resized
    */
   run(pod: Pod, view: PodView): Promise<readonly ContainerView[]>;
+  /** Returns the pod without the resize that the node has not granted. The result is `pod` itself if there is none. */
+  granted(pod: Pod): Pod;
   /** Returns a container's current resources. */
   resourcesOf(view: ContainerView): ResourceRequirements;
   /** The current requests and limits of the whole pod. */
@@ -41,7 +44,6 @@ export interface Resizer {
   conditionOf(pod: Pod, view: PodView): ResizeCondition | undefined;
 }
 
-const resizable = ['cpu', 'memory'] as const;
 type Resizable = (typeof resizable)[number];
 
 interface Change {
@@ -58,6 +60,8 @@ export function createResizer(firstSeen: Pod, options: ResizerOptions): Resizer 
   /** Identifies the last write to the pod's cgroup. A container's start may have changed the cgroup since. */
   let written = '';
   let condition: ResizeCondition | undefined;
+  /** The last version of the pod whose resources fitted on the node. */
+  let admitted = reportedGrant(firstSeen);
 
   const resourcesOf = ({ id, createdFrom }: ContainerView): ResourceRequirements =>
     resized.get(id) ?? createdFrom?.resources ?? {};
@@ -114,6 +118,7 @@ export function createResizer(firstSeen: Pod, options: ResizerOptions): Resizer 
   };
 
   return {
+    granted: (pod) => withGrantedResources(pod, admitted),
     resourcesOf,
     get size() {
       return size;
@@ -123,9 +128,12 @@ export function createResizer(firstSeen: Pod, options: ResizerOptions): Resizer 
     async run(pod, view) {
       condition = undefined;
       const rejection = isOutstanding(pod, view) ? options.rejectionOf(pod) : undefined;
-      if (!rejection) return resize(pod, view).catch(fail);
-      condition = { type: 'PodResizePending', ...rejection };
-      return [];
+      if (rejection) {
+        condition = { type: 'PodResizePending', ...rejection };
+        return [];
+      }
+      admitted = pod;
+      return resize(pod, view).catch(fail);
     },
   };
 }

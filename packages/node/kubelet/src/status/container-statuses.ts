@@ -11,7 +11,7 @@ import {
   type ResourceStatus,
 } from '@flotilla/api';
 import { withoutPodLimits } from '../pod/pod-limits.ts';
-import { findContainerStatus, isSidecar } from '../pod/pod-spec.ts';
+import { findContainer, findContainerStatus, isSidecar } from '../pod/pod-spec.ts';
 import { containerAttempts, type ContainerView, type PodView } from '../pod/pod-view.ts';
 import { currentRound } from '../pod/restart-rounds.ts';
 
@@ -42,6 +42,8 @@ export interface StatusSources {
   isStarted(containerId: string): boolean;
   /** Returns a container's current resources. */
   resourcesOf(view: ContainerView): ResourceRequirements;
+  /** The pod with the resources that the node has granted. Default: those of its spec. */
+  readonly granted?: Pod | undefined;
   /** Returns the health of the devices that a container has from ResourceClaims. Default: it has none. */
   readonly deviceHealthOf?: (container: Container) => readonly ResourceStatus[];
 }
@@ -67,12 +69,24 @@ function containerStatus(container: Container, sources: StatusSources, kind: Con
   const running = latest?.state === 'CONTAINER_RUNNING';
   const image = latest?.createdFrom?.image ?? container.image ?? '';
   const common = { name: container.name, image, imageID: latest?.imageRef ?? '', ...mountsOf(container, latest) };
+  const granted = sources.granted && findContainer(sources.granted, container.name)?.resources;
+  const held = running ? sources.resourcesOf(latest) : granted;
+  // The next kubelet process learns from this what has been granted.
+  const size = held && sizeOf(withoutPodLimits(held, container, pod));
   if (!latest) {
     // The runtime has no record of the container. If the pod's status says that it has terminated, the record was lost,
     // so keep that status.
     if (known?.state?.terminated && (!waiting || isFinal(pod, container, known))) return { ...known, ready: false };
     const state = { waiting: waiting ?? initialWaiting(pod, kind) };
-    return { ...common, ready: false, started: false, restartCount: known?.restartCount ?? 0, state, lastState: {} };
+    return {
+      ...common,
+      ...size,
+      ready: false,
+      started: false,
+      restartCount: known?.restartCount ?? 0,
+      state,
+      lastState: {},
+    };
   }
   const state = currentState(latest, sources);
   // An init container runs again in a new sandbox, whatever its restart policy.
@@ -89,7 +103,7 @@ function containerStatus(container: Container, sources: StatusSources, kind: Con
       kind === 'init' && !isSidecar(container)
         ? state.terminated?.exitCode === 0
         : kind !== 'ephemeral' && running && sources.isReady(latest.id),
-    ...sizeOf(running ? withoutPodLimits(sources.resourcesOf(latest), container, pod) : (container.resources ?? {})),
+    ...(size ?? sizeOf(container.resources ?? {})),
     ...userOf(latest),
     state,
     lastState: before ? stateOf(before, runtimeName) : (knownBefore ?? {}),

@@ -27,6 +27,7 @@ export interface ContainerSync {
    * the next sync.
    */
   run(pod: Pod, view: PodView): Promise<'finished' | { readonly resyncMs: number }>;
+  readonly granted: Resizer['granted'];
   /** Returns the reason why the named container is waiting, or undefined if the last sync recorded none. */
   waitingOf(name: string): Waiting | undefined;
   /** Returns true if the kubelet stopped this container in order to restart it. */
@@ -110,16 +111,6 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
       .finally(wake);
   };
 
-  /** Removes each container that uses unsupported fields from `plan.starts`, and marks it as waiting. */
-  const admit = (pod: Pod, plan: PodPlan): PodPlan => {
-    const starts = plan.starts.filter(({ container }) => {
-      const rejection = fieldChecks.rejectionOf(pod, container);
-      if (rejection) waiting.set(container.name, rejection);
-      return !rejection;
-    });
-    return { ...plan, starts };
-  };
-
   /** Prepares the pod and its sandbox, and starts the plan's containers. Returns true if a step must be retried. */
   const start = async (pod: Pod, plan: PodPlan, view: PodView): Promise<boolean> => {
     if (plan.starts.length === 0) return false;
@@ -165,11 +156,13 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
       for (const one of plan.stops) replace(pod, one, address);
       for (const one of findWithLostVolumes(pod, view)) replace(pod, { view: one, why: 'Volume' }, address);
       for (const one of await resizer.run(pod, view)) replace(pod, { view: one, why: 'Resize' }, address);
-      const blocked = await start(pod, admit(pod, plan), view);
+      const granted = resizer.granted(pod);
+      const blocked = await start(granted, admitStarts(granted, plan, fieldChecks, waiting), view);
       if (blocked) options.counters?.countFailure(pod);
       const isResizeDeferred = resizer.conditionOf(pod, view)?.reason === 'Deferred';
       return { resyncMs: Math.min(blocked || isResizeDeferred ? retryMs : Infinity, ...plan.waits.values()) };
     },
+    granted: resizer.granted,
     waitingOf: (name) => waiting.get(name),
     isReplaced,
   };
@@ -202,6 +195,20 @@ function podPreparer(
       return block('FailedMount', errorMessageOf(error));
     }
   };
+}
+
+/**
+ * Returns the plan with each container to start as `pod` declares it. A container that uses unsupported fields is left out,
+ * and marked as waiting.
+ */
+function admitStarts(pod: Pod, plan: PodPlan, fieldChecks: FieldChecks, waiting: Map<string, Waiting>): PodPlan {
+  const starts = plan.starts.flatMap((start) => {
+    const container = findContainer(pod, start.container.name) ?? start.container;
+    const rejection = fieldChecks.rejectionOf(pod, container);
+    if (rejection) waiting.set(container.name, rejection);
+    return rejection ? [] : { ...start, container };
+  });
+  return { ...plan, starts };
 }
 
 function failedProbe(container: Container, why: ContainerReplacement['why']): Probe | undefined {

@@ -337,7 +337,7 @@ export class PodWorker {
   async #refreshVolumes(): Promise<number> {
     if (exceededLimit(this.#pod) !== undefined) return relistMs;
     try {
-      return await this.#parts.volumes.refresh(this.#pod, this.#stopped.signal);
+      return await this.#parts.volumes.refresh(this.#parts.sync.granted(this.#pod), this.#stopped.signal);
     } catch (error) {
       this.#warn('FailedMount', errorMessageOf(error));
       return relistMs;

@@ -9,6 +9,7 @@ import type { HookFailures } from '../docker/hook-failures.ts';
 import type { Pause } from '../docker/pause.ts';
 import type { NodeClaims } from '../dra/node-claims.ts';
 import type { NodeDescription } from '../node/node-description.ts';
+import { withPodLimits } from '../pod/pod-limits.ts';
 import { withTerminationMessage } from '../pod/termination-message.ts';
 import type { Prober } from '../probe/prober.ts';
 import { computePodStatus, type PodProgress } from '../status/pod-status.ts';
@@ -33,6 +34,8 @@ export function statusGenerator(options: StatusGeneratorOptions): (progress: Pod
     const containers = view.containers.map((container) =>
       withTerminationMessage(podsDirectory, pod, hookFailures.explain(pod, container)),
     );
+    const wanted = withPodLimits(pod);
+    const granted = resizer.granted(wanted);
     return computePodStatus({
       ...progress,
       view: { ...view, containers },
@@ -45,6 +48,7 @@ export function statusGenerator(options: StatusGeneratorOptions): (progress: Pod
       isReadinessPending: prober.isReadinessPending,
       isStarted: (id) => prober.healthOf(id).started,
       resourcesOf: resizer.resourcesOf,
+      granted: granted === wanted ? undefined : granted,
       resize: progress.terminating ? undefined : resizer.conditionOf(pod, view),
       deviceHealthOf: (container) => claims.healthOf(pod, container),
       size: resizer.size,

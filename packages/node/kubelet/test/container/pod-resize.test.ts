@@ -1,5 +1,8 @@
 /** Tests the resizing of a pod that has pod-level resources. */
-import type { ResourceList } from '@flotilla/api';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type ResourceList, findCondition, nodes, pods, quantityUnits } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { computeOomScoreAdjustment } from '../../dist/container/config/linux-resources.js';
 import { createResizer } from '../../dist/container/resizer.js';
@@ -7,6 +10,7 @@ import { withPodLimits, withoutPodLimits } from '../../dist/pod/pod-limits.js';
 import { call, checkFields } from '../support/expectations.ts';
 import { type PodSketch, containerWith, fake, podWith, running, viewOf } from '../support/fakes.ts';
 import { Fixture } from '../support/fixture.ts';
+import { isReady, main, openKubelet, sh } from '../support/kubelet-bench.ts';
 
 const limitedTo = (limits: ResourceList, more: PodSketch = {}) =>
   withPodLimits(podWith({ resources: { limits }, ...more }));
@@ -83,4 +87,44 @@ t.test("a container's status leaves out the limits that it has from its pod", as
 t.test("a pod-level memory request protects the pod's containers from the OOM killer", async (t) => {
   const { pod, container } = containerWith({ resources: { requests: { memory: '100' } } });
   t.equal(computeOomScoreAdjustment(pod, container, 1000), 900);
+});
+
+t.test('a container that restarts during a deferred resize keeps its resources, also with a new kubelet', async (t) => {
+  const bench = await openKubelet(t);
+  const resourcesOf = (memory: string) => ({ requests: { memory }, limits: { memory } });
+  const env = [{ name: 'LIMIT', valueFrom: { resourceFieldRef: { resource: 'limits.memory', divisor: '1Mi' } } }];
+  const allocatable = await until(
+    async () => (await bench.client.resource(nodes).list()).items[0]?.status?.allocatable?.['memory'],
+  );
+  const memory = `${Math.ceil((quantityUnits(allocatable) * 0.55) / 2 ** 20)}Mi`;
+  const [gate, seen] = [join(bench.directory, 'gate'), join(bench.directory, 'seen')];
+  await bench.createPod('large', { containers: [main(sh('exec sleep 3600'), { resources: resourcesOf(memory) })] });
+  const script = `echo $LIMIT >> ${seen}; until rm ${gate} 2>/dev/null; do sleep 0.05; done`;
+  await bench.createPod('small', { containers: [main(sh(script), { env, resources: resourcesOf('64Mi') })] });
+  for (const name of ['large', 'small']) await bench.podUntil(name, isReady);
+  const body = [{ op: 'replace', path: '/spec/containers/0/resources', value: resourcesOf(memory) }];
+  await bench.client
+    .resource(pods)
+    .patch(
+      { namespace: 'default', name: 'small' },
+      { type: 'application/json-patch+json', body },
+      { subresource: 'resize' },
+    );
+  await bench.podUntil('small', (pod) => findCondition(pod, 'PodResizePending')?.reason === 'Deferred');
+  writeFileSync(gate, '');
+  const pod = await bench.podUntil(
+    'small',
+    (one) => isReady(one) && one.status?.containerStatuses?.[0]?.restartCount === 1,
+  );
+  t.strictSame(pod.status?.containerStatuses?.[0]?.resources, resourcesOf('64Mi'));
+  t.equal(await until(() => /^.+\n.+\n/.exec(readFileSync(seen, 'utf8'))?.[0]), '64\n64\n');
+  const { spec } = openResizer(new Fixture(t), pod).granted(pod);
+  t.strictSame(spec.containers[0]?.resources, resourcesOf('64Mi'));
+});
+
+t.test('a pod whose resize is deferred keeps its pod-level limits', async (t) => {
+  const resizer = createResizer(limitedTo(before), fake({ rejectionOf: () => ({ reason: 'Deferred' }) }));
+  const pod = limitedTo({ cpu: '4', memory: '900' });
+  await resizer.run(pod, viewOf());
+  t.strictSame(resizer.granted(pod).spec, limitedTo(before).spec);
 });

@@ -85,7 +85,7 @@ async function startWorker(f: Fixture, sketch: PodSketch = {}, options: Sketch<P
       areFilesMissing: () => state.areFilesMissing,
       close: f.spy('close volumes'),
     },
-    sync: { isReplaced: () => true, run: () => f.spy('sync', () => ({ resyncMs: Infinity }))() },
+    sync: { isReplaced: () => true, granted: (pod) => pod, run: () => f.spy('sync', () => ({ resyncMs: Infinity }))() },
     pause: { sync: () => undefined, affects: () => false },
     statusOf: ({ terminating, failure }) => ({ phase: terminating ? 'Failed' : 'Running', reason: failure?.reason }),
   });
@@ -349,6 +349,7 @@ function openSync(f: Fixture, failure?: FatalProbe) {
       stops: { isStopping: (id) => id === 'stopping', stop: f.spy('stop') },
       resizer: {
         conditionOf: () => undefined,
+        granted: (pod) => pod,
         run: (_, { containers }) => containers.filter(({ id }) => id === 'resized'),
       },
       fieldChecks: {
