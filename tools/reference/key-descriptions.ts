@@ -67,7 +67,7 @@ export const clusterConfigDescriptions: KeyDescriptions = {
   metricsPorts:
     'The ports at which schedulers, controller managers, proxies and DNS servers serve metrics, such as `{ scheduler-1: 10259, node-1-proxy: 10249 }`. Such a component serves no metrics unless it is listed.',
   runtime:
-    'With `sandbox`, each pod has its own network, mount and PID namespaces. With `process`, pods are plain processes. `auto` chooses `sandbox` if a trial pod starts.',
+    'With `sandbox`, each pod has its own network, mount and PID namespaces. With `process`, pods are plain processes. `auto` chooses `sandbox` if a trial pod starts, and always once the cluster has had the sandbox.',
   allowUnenforcedNetworkPolicies:
     'Whether pods start without isolation if `nft` is missing or fails. Otherwise the pods that a [NetworkPolicy](../guides/networking.md#networkpolicies) selects wait.',
   dualStack:

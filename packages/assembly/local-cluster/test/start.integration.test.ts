@@ -246,42 +246,50 @@ void t.test(
   },
 );
 
-void t.test('settleRuntime falls back to the process runtime, unless the config requires the sandbox', async (t) => {
-  const [plain, sandboxed] = [
-    'images will not run, and pods are plain processes that share this machine’s ports and files',
-    'pods have their own network, mount and PID namespaces',
-  ];
-  const [unavailable, used] = [new SandboxUnavailableError({ reason: 'no', remedy: 'do this' }), [] as unknown[]];
-  const settle = (text: string, error?: Error, shared = {}) =>
-    settleRuntime(
-      {
-        shared,
-        ready: (kinds) => (error && kinds?.join() === 'namespaces' ? Promise.reject(error) : Promise.resolve()),
-      },
-      { config: parse(text), configFile: 'c', useRuntime: (runtime) => void used.push(runtime) },
+void t.test(
+  'settleRuntime falls back to the process runtime, unless the cluster requires or has had the sandbox',
+  async (t) => {
+    const [plain, sandboxed] = [
+      'images will not run, and pods are plain processes that share this machine’s ports and files',
+      'pods have their own network, mount and PID namespaces',
+    ];
+    const [unavailable, used] = [new SandboxUnavailableError({ reason: 'no', remedy: 'do this' }), [] as unknown[]];
+    const settle = (text: string, error?: Error, shared = {}, hadSandbox = false) =>
+      settleRuntime(
+        {
+          shared,
+          ready: (kinds) => (error && kinds?.join() === 'namespaces' ? Promise.reject(error) : Promise.resolve()),
+        },
+        { config: parse(text), configFile: 'c', hadSandbox, useRuntime: (runtime) => void used.push(runtime) },
+      );
+    t.strictSame(
+      [
+        await settle('runtime: process'),
+        await settle(''),
+        await settle('', undefined, { clusterNetwork: { limitation: 'but' } }),
+      ],
+      [plain, sandboxed, `${sandboxed}; but`],
     );
-  t.strictSame(
-    [
-      await settle('runtime: process'),
-      await settle(''),
-      await settle('', undefined, { clusterNetwork: { limitation: 'but' } }),
-    ],
-    [plain, sandboxed, `${sandboxed}; but`],
-  );
-  for (const field of ['runtime: sandbox', 'dualStack: true'])
+    for (const field of ['runtime: sandbox', 'dualStack: true'])
+      t.equal(
+        await describeFailure(settle(field, unavailable)),
+        `SANDBOX_UNAVAILABLE: ${field}: a trial pod did not start: no; do this`,
+      );
+    t.match(
+      await describeFailure(settle('', unavailable, {}, true)),
+      /^SANDBOX_UNAVAILABLE: .* would now lose their isolation: .* no; do this\. .*`runtime: process`$/,
+    );
+    t.equal(await settle('runtime: process', unavailable, {}, true), plain);
+    await t.rejects(settle('', new Error('other')), { message: 'other' });
+    const because = ', because a sandbox did not start (no): `flotilla doctor` shows what to do';
+    t.equal(await settle('', unavailable), plain + because);
+    t.strictSame(used, [{ type: 'process', advice: 'for a sandbox, do this' }]);
     t.equal(
-      await describeFailure(settle(field, unavailable)),
-      `SANDBOX_UNAVAILABLE: ${field}: a trial pod did not start: no; do this`,
+      await settle('network: { hostPorts: [1] }', unavailable),
+      `${plain}, and reach it as localhost, not as host.flotilla.internal${because}`,
     );
-  await t.rejects(settle('', new Error('other')), { message: 'other' });
-  const because = ', because a sandbox did not start (no): `flotilla doctor` shows what to do';
-  t.equal(await settle('', unavailable), plain + because);
-  t.strictSame(used, [{ type: 'process', advice: 'for a sandbox, do this' }]);
-  t.equal(
-    await settle('network: { hostPorts: [1] }', unavailable),
-    `${plain}, and reach it as localhost, not as host.flotilla.internal${because}`,
-  );
-});
+  },
+);
 
 void t.test('failWhenMoved fails with STATE_MOVED when the state directory is moved or replaced', async (t) => {
   for (const isReplaced of [false, true]) {

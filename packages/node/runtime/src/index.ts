@@ -10,7 +10,13 @@ export {
   openContainerdRuntime,
 } from './containerd/open-containerd.ts';
 export { checkRunc } from './containerd/runc-version.ts';
-export { findIgnoredFields, findRejectedFields, findSeLinuxFields } from './missing-fields.ts';
+export {
+  findAppArmorFields,
+  findFallbackFields,
+  findIgnoredFields,
+  findRejectedFields,
+  findSeLinuxFields,
+} from './missing-fields.ts';
 export { openProcessRuntime } from './process/process-runtime.ts';
 export { endKeptNamespaces, findKeptNamespaces, keepNamespaces } from './namespaces/kept-namespaces.ts';
 export { openSandboxRuntime } from './sandbox/sandbox-runtime.ts';

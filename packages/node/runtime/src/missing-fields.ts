@@ -7,9 +7,11 @@ import { groupsPolicyField, recursiveReadOnlyField } from '@flotilla/cri';
 
 const rejectedEverywhere: readonly string[] = ['Container.volumeDevices'];
 
+const appArmorFields: readonly string[] = ['PodSecurityContext.appArmorProfile', 'SecurityContext.appArmorProfile'];
+
 const rejectedWithoutContainerd: readonly string[] = [
   ...rejectedEverywhere,
-  'AppArmorProfile.localhostProfile',
+  ...appArmorFields,
   'SeccompProfile.localhostProfile',
 ];
 
@@ -17,13 +19,14 @@ const rejectedWithoutContainerd: readonly string[] = [
 export const findRejectedFields = {
   containerd: rejectedEverywhere,
   sandbox: rejectedWithoutContainerd,
-  // The process runtime runs containers as host processes, so they cannot have separate users, groups or sysctls.
+  // The process runtime runs containers as host processes, so they cannot have separate users, groups, sysctls or mounts.
   process: [
     ...rejectedWithoutContainerd,
     'PodSpec.hostUsers',
     'PodSecurityContext.sysctls',
     groupsPolicyField,
     recursiveReadOnlyField,
+    'PersistentVolumeClaimVolumeSource.readOnly',
   ],
 } as const;
 
@@ -36,16 +39,23 @@ const ignoredEverywhere: readonly string[] = [
   'SecurityContext.windowsOptions',
 ];
 
-const ignoredWithoutContainerd: readonly string[] = [
-  ...ignoredEverywhere,
-  'PodSecurityContext.appArmorProfile',
-  'SecurityContext.appArmorProfile',
-];
-
 /** Returns the additional fields that the sandbox and containerd reject because this machine enforces SELinux. */
 export function findSeLinuxFields(modeFile = '/sys/fs/selinux/enforce'): readonly string[] {
   const isEnforcing = existsSync(modeFile) && readFileSync(modeFile, 'utf8').startsWith('1');
   return isEnforcing ? ['PodSecurityContext.seLinuxOptions', 'SecurityContext.seLinuxOptions'] : [];
+}
+
+/** Returns the additional fields that containerd rejects because this machine has no AppArmor. */
+export function findAppArmorFields(flagFile = '/sys/module/apparmor/parameters/enabled'): readonly string[] {
+  return existsSync(flagFile) && readFileSync(flagFile, 'utf8').startsWith('Y') ? [] : appArmorFields;
+}
+
+/**
+ * Returns the additional fields that the process runtime rejects if it only stands in for the sandbox. Ignoring them
+ * would let a container change the machine. Only root's processes have capabilities to drop.
+ */
+export function findFallbackFields(uid: number | undefined): readonly string[] {
+  return ['SecurityContext.readOnlyRootFilesystem', ...(uid === 0 ? ['Capabilities.drop'] : [])];
 }
 
 /** Additional fields that the sandbox runtime rejects if the kernel does not support seccomp. */
@@ -66,9 +76,9 @@ export const groupFields: readonly string[] = ['PodSecurityContext.fsGroup', 'Po
  */
 export const findIgnoredFields = {
   containerd: ignoredEverywhere,
-  sandbox: ignoredWithoutContainerd,
+  sandbox: ignoredEverywhere,
   process: [
-    ...ignoredWithoutContainerd,
+    ...ignoredEverywhere,
     ...groupFields,
     ...seccompFields,
     'PodSpec.dnsConfig',
@@ -79,7 +89,7 @@ export const findIgnoredFields = {
     'SecurityContext.privileged',
     'SecurityContext.procMount',
     'SecurityContext.readOnlyRootFilesystem',
-    'PersistentVolumeClaimVolumeSource.readOnly',
+    // The kubelet rejects this field instead for every volume that outlasts the pod.
     'VolumeMount.readOnly',
   ],
 } as const;

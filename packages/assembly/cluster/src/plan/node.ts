@@ -69,9 +69,13 @@ export function planKubelet(input: PlanInput): readonly Planned<PlannedKubeletOp
   return [{ ...apiClient, name, options, serves: `${address}:${worker.kubeletPort}`, stopGraceMs }];
 }
 
-/** Makes the kubelet wait for the proxy's NetworkPolicies, if its pods have a network that Flotilla isolates. */
+/**
+ * Makes the kubelet wait for the proxy's NetworkPolicies, if its pods have a network that Flotilla isolates, or would have
+ * one if the sandbox had not failed.
+ */
 function policyGateOptions({ spec, state, machine }: PlanInput): { readonly 'policies-loaded-file'?: string } {
-  return spec.runtime?.type === 'sandbox'
+  const { runtime } = spec;
+  return runtime?.type === 'sandbox' || (runtime?.type === 'process' && runtime.advice !== undefined)
     ? { 'policies-loaded-file': join(state.node(machine.name), 'policies-loaded') }
     : {};
 }

@@ -21,7 +21,7 @@
  *   first-ports.json     the peer ports that the store members had at their first start
  *   first-name           the cluster's original name
  *   origin               distinguishes this directory from a copy of it
- *   egress.json          the API servers' EgressSelectorConfiguration, with the sandbox runtime
+ *   egress.json          the API servers' EgressSelectorConfiguration; it also shows that the cluster has had the sandbox
  *   egress.sock          the proxy socket that egress.json points to
  *   resolv.conf          the name servers of pods
  *   registries.sock      the socket through which kubelets reach image registries

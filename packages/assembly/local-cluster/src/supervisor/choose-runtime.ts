@@ -9,6 +9,8 @@ import { SandboxUnavailableError } from '../spec.ts';
 import type { Preparation } from './prepare.ts';
 
 interface RuntimeChoice extends Pick<Preparation, 'config' | 'configFile'> {
+  /** True if an earlier start of the cluster had the sandbox. */
+  readonly hadSandbox: boolean;
   readonly useRuntime: (runtime: RuntimeSpec) => void;
 }
 
@@ -20,11 +22,12 @@ const sandboxedPods = 'pods have their own network, mount and PID namespaces';
  * Waits for the cluster's Linux namespaces to be created, and falls back to the process runtime if this machine does
  * not allow them.
  * @returns a summary for the user of how pods are isolated
- * @throws OperatingError `SANDBOX_UNAVAILABLE` if the sandbox is unavailable and the config requires it
+ * @throws OperatingError `SANDBOX_UNAVAILABLE` if the sandbox is unavailable and the config requires it, or the
+ *   cluster has had it
  */
 export async function settleRuntime(
   assembly: Pick<Assembly, 'ready' | 'shared'>,
-  { config, configFile, useRuntime }: RuntimeChoice,
+  { config, configFile, hadSandbox, useRuntime }: RuntimeChoice,
 ): Promise<string> {
   if (config.runtime === 'process') return plainPods;
   try {
@@ -36,6 +39,11 @@ export async function settleRuntime(
     if (config.runtime === 'sandbox' || config.dualStack) {
       const field = config.dualStack ? 'dualStack: true' : 'runtime: sandbox';
       throw new OperatingError(error.code, `${field}: ${error.message}`, { cause: error });
+    }
+    if (hadSandbox) {
+      const problem = `this cluster's pods have run in the sandbox, and would now lose their isolation: ${error.message}`;
+      const choice = 'To run them as plain processes instead, start with a --config that has `runtime: process`';
+      throw new OperatingError(error.code, `${problem}. ${choice}`, { cause: error });
     }
     await checkPortsFree(kubeletPorts(config), configFile);
     useRuntime({ type: 'process', advice: `for a sandbox, ${error.remedy}` });

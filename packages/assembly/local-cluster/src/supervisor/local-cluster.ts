@@ -236,7 +236,14 @@ async function serve(cluster: Launched, whileUp: (cluster: LocalCluster) => Prom
   const { onProblem } = status;
   if (options.config.processes === 'one') await preloadControlPlane();
   const useRuntime = (runtime: RuntimeSpec): void => cluster.change({ runtime });
-  const summary = await settleRuntime(assembly, { config: cluster.layout().config, configFile, useRuntime });
+  // Every version writes this file once the sandbox works, and nothing removes it.
+  const hadSandbox = existsSync(state.egress);
+  const summary = await settleRuntime(assembly, {
+    config: cluster.layout().config,
+    configFile,
+    hadSandbox,
+    useRuntime,
+  });
   status.report({ type: 'runtime', summary });
   // This module is imported lazily so that it loads while the component processes are starting.
   const { untilReady, untilStarted } = await import('./readiness.ts');

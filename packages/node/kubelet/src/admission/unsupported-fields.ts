@@ -8,7 +8,7 @@ import {
   type Container,
   type Pod,
   type SecurityContext,
-  type VolumeMount,
+  type Volume,
   appArmorPrefix,
   podResources,
 } from '@flotilla/api';
@@ -94,7 +94,7 @@ function rejectionMessage(pod: Pod, container: Container, options: FieldChecksOp
 function rejectedFields(
   pod: Pod,
   container: Container,
-  { rejects, podLimits = [], userNamespaceProblem }: FieldChecksOptions,
+  { ignores, rejects, podLimits = [], userNamespaceProblem }: FieldChecksOptions,
 ): readonly string[] {
   // Leave out the fields of other ephemeral containers. An ephemeral container cannot be removed, so its fields must
   // not block the other containers.
@@ -102,9 +102,11 @@ function rejectedFields(
     one.name === container.name ? one : { name: one.name },
   );
   const usersProblem = pod.spec.hostUsers === false ? userNamespaceProblem?.() : undefined;
+  // A runtime that can't prevent writes must not mount data that outlasts the pod.
+  const lasting = ignores.includes('VolumeMount.readOnly') ? ['LastingMount.readOnly'] : [];
   return [
-    ...usedFields({ ...pod, spec: { ...pod.spec, ephemeralContainers } }, rejects),
-    ...findUncopiedProfiles(pod),
+    ...usedFields({ ...pod, spec: { ...pod.spec, ephemeralContainers } }, [...rejects, ...lasting]),
+    ...findUncopiedProfiles(pod, { rejectsDefault: rejects.includes('SecurityContext.appArmorProfile') }),
     ...(usersProblem === undefined ? [] : [`spec.hostUsers (${usersProblem})`]),
     ...Object.keys(podResources(pod.spec, 'limits')).filter((name) => name.startsWith('hugepages-')),
     ...sharedLimits(pod)
@@ -117,10 +119,15 @@ function rejectedFields(
 }
 
 /** Returns the annotations that name an AppArmor profile which no field has, as happens if the name is malformed. */
-function findUncopiedProfiles({ metadata, spec }: Pod): readonly string[] {
+function findUncopiedProfiles(
+  { metadata, spec }: Pod,
+  { rejectsDefault }: { readonly rejectsDefault: boolean },
+): readonly string[] {
+  const isRejected = (profile = ''): boolean =>
+    profile.startsWith('localhost/') || (rejectsDefault && profile === 'runtime/default');
   return [...(spec.initContainers ?? []), ...spec.containers]
     .filter(({ securityContext }) => !(securityContext?.appArmorProfile ?? spec.securityContext?.appArmorProfile))
-    .filter(({ name }) => metadata.annotations?.[appArmorPrefix + name]?.startsWith('localhost/'))
+    .filter(({ name }) => isRejected(metadata.annotations?.[appArmorPrefix + name]))
     .map(({ name }) => `metadata.annotations[${appArmorPrefix}${name}]`);
 }
 
@@ -194,37 +201,36 @@ function structsOf(pod: Pod): readonly Path[] {
 
 function structsOfContainer(pod: Pod, container: Container, path: string): Path[] {
   const { securityContext, resources, ports = [], volumeMounts = [] } = container;
+  const mayBeRoot = !(securityContext?.runAsUser ?? pod.spec.securityContext?.runAsUser);
   return [
     ['Container', container, path],
     ['SecurityContext', securityContext, `${path}.securityContext`],
     ...profilesOf(securityContext, `${path}.securityContext`),
+    ['Capabilities', mayBeRoot ? securityContext?.capabilities : undefined, `${path}.securityContext.capabilities`],
     ['ResourceRequirements', resources, `${path}.resources`],
     ...ports.map((port, index): Path => ['ContainerPort', port, `${path}.ports[${index}]`]),
-    ...volumeMounts
-      .map((mount, index): Path => ['VolumeMount', mount, `${path}.volumeMounts[${index}]`])
-      .filter((_, index) => !isProjected(pod, volumeMounts[index])),
+    ...volumeMounts.flatMap((mount, index) =>
+      (structsOfMounts(pod.spec).get(mount.name) ?? []).map((struct): Path => [
+        struct,
+        mount,
+        `${path}.volumeMounts[${index}]`,
+      ]),
+    ),
   ];
 }
 
-function profilesOf(
-  context: Pick<SecurityContext, 'seccompProfile' | 'appArmorProfile'> | undefined,
-  path: string,
-): Path[] {
-  return [
-    ['SeccompProfile', context?.seccompProfile, `${path}.seccompProfile`],
-    ['AppArmorProfile', context?.appArmorProfile, `${path}.appArmorProfile`],
-  ];
+function profilesOf(context: Pick<SecurityContext, 'seccompProfile'> | undefined, path: string): Path[] {
+  return [['SeccompProfile', context?.seccompProfile, `${path}.seccompProfile`]];
 }
 
 /**
- * Returns true if the mount is of a projected, Secret, ConfigMap or downward API volume. Programs do not write to such
- * volumes, so it is harmless if the runtime cannot make them read-only.
+ * Maps each volume's name to the structs that its mounts count as. The mounts of a projected, Secret, ConfigMap or downward
+ * API volume count as none: programs do not write there, so it is harmless if the runtime cannot make them read-only.
  */
-function isProjected({ spec }: Pod, mount: VolumeMount | undefined): boolean {
-  return mount !== undefined && projectedVolumes(spec).has(mount.name);
-}
-
-const projectedVolumes = memoizedWeakly(({ volumes = [] }: Pod['spec']): ReadonlySet<string> => {
-  const projected = volumes.filter((one) => one.projected ?? one.secret ?? one.configMap ?? one.downwardAPI);
-  return new Set(projected.map(({ name }) => name));
+const structsOfMounts = memoizedWeakly(({ volumes = [] }: Pod['spec']): ReadonlyMap<string, readonly string[]> => {
+  const structsOfVolume = (one: Volume): readonly string[] => {
+    if (one.projected ?? one.secret ?? one.configMap ?? one.downwardAPI) return [];
+    return one.emptyDir ? ['VolumeMount'] : ['VolumeMount', 'LastingMount'];
+  };
+  return new Map(volumes.map((one) => [one.name, structsOfVolume(one)]));
 });

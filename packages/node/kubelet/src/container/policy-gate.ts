@@ -50,6 +50,6 @@ function checkEnforced({ metadata }: Pod, { problem, policies }: PolicyReport): 
   if (!policy) return;
   throw new OperatingError(
     'POLICY_NOT_ENFORCED',
-    `the node can't enforce the NetworkPolicy ${policy.name}: ${problem}. Install nftables with its kernel modules, and restart Flotilla; or, to run a local cluster's pods without isolation, set allowUnenforcedNetworkPolicies: true in its config`,
+    `the node can't enforce the NetworkPolicy ${policy.name}: ${problem}. Policies need the sandbox or containerd, and nftables with its kernel modules: provide them, and restart Flotilla; or, to run a local cluster's pods without isolation, set allowUnenforcedNetworkPolicies: true in its config`,
   );
 }

@@ -175,6 +175,7 @@ export function chooseRuntime(
     network,
     podMaxPids: flags['pod-max-pids'] > 0 ? flags['pod-max-pids'] : Infinity,
     endsWhenKilled: flags['end-pods-when-killed'],
+    ...(flags['runtime-advice'] !== undefined && { isFallback: true }),
     leavesService: !flags['stop-pods-on-exit'] && !flags['end-pods-when-killed'],
     namespacesPid: flags['sandbox-namespaces'],
     privatePaths: [...privatePathsOf(flags), ...statePaths],

@@ -40,6 +40,8 @@ export interface RuntimeChoice {
    * set.
    */
   readonly endsWhenKilled: boolean;
+  /** Whether the process runtime is used only because the sandbox has failed. Default: false. */
+  readonly isFallback?: boolean | undefined;
   /**
    * Whether pods run outside the cgroup of the kubelet's systemd service, so that they survive when the service stops.
    */
@@ -90,8 +92,8 @@ export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
     throw new OperatingError('INVALID_OPTIONS', '--pod-cidr: pods of the process runtime have only IPv4 addresses');
   }
   if (name === 'process') {
-    const { podCidr: given, endsWhenKilled } = choice;
-    return openProcessRuntime({ ...common, podCidr: given, hostAddress: nodeAddress, endsWhenKilled });
+    const { podCidr: given, endsWhenKilled, isFallback } = choice;
+    return openProcessRuntime({ ...common, podCidr: given, hostAddress: nodeAddress, endsWhenKilled, isFallback });
   }
   if (name === 'containerd') {
     const ranges = [choice.podCidr, ipv6?.podCidr].filter((cidr) => cidr !== undefined).join(',');

@@ -130,7 +130,7 @@ const rejects = [
   'PodSpec.hostUsers',
   'PodSpec.dnsPolicy',
   'SeccompProfile.localhostProfile',
-  'AppArmorProfile.localhostProfile',
+  'SecurityContext.appArmorProfile',
   'VolumeMount.mountPropagation',
   'VolumeMount.readOnly',
   'ContainerPort.hostPort',
@@ -171,9 +171,12 @@ t.test('a field is refused only if its value needs support from the runtime', as
     [{ main: { resources: { claims: [{}] } } }, [`${main}.resources.claims`]],
     [context({ allowPrivilegeEscalation: false }), [`${main}.securityContext.allowPrivilegeEscalation`]],
     [context({ seccompProfile: {} }), [`${main}.securityContext.seccompProfile`]],
-    [context({ appArmorProfile: { localhostProfile: 'p' } }), [/appArmorProfile.localhostProfile$/]],
+    [context({ appArmorProfile: { localhostProfile: 'p' } }), [/securityContext.appArmorProfile$/]],
     [context({ seLinuxOptions: { level: 's0', user: '' } }), [`${main}.securityContext.seLinuxOptions`]],
-    [{ main: { volumeMounts: [{ mountPropagation: 'Bidirectional' }] } }, [`${main}.volumeMounts[0].mountPropagation`]],
+    [
+      { volumes: [{ name: 'a' }], main: { volumeMounts: [{ name: 'a', mountPropagation: 'Bidirectional' }] } },
+      [`${main}.volumeMounts[0].mountPropagation`],
+    ],
     [
       {
         volumes: [{ name: 'n0', secret: {} }, { name: 'n1', configMap: {} }, { name: 'n2' }],

@@ -4,9 +4,16 @@ import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { type PersistentVolume, events, persistentVolumeClaims, persistentVolumes } from '@flotilla/api';
 import { systemClock } from '@flotilla/base';
-import { findRejectedFields, findSeLinuxFields } from '@flotilla/runtime';
+import {
+  findAppArmorFields,
+  findFallbackFields,
+  findIgnoredFields,
+  findRejectedFields,
+  findSeLinuxFields,
+} from '@flotilla/runtime';
 import { createFieldChecks } from '../../dist/admission/unsupported-fields.js';
 import { readStaticPod } from '../../dist/static-pods/static-pods.js';
+import { containerWith } from '../support/fakes.ts';
 import { isReady, main, openKubelet, sh } from '../support/kubelet-bench.ts';
 
 function judgeStaticPod(rejects: readonly string[], { annotations = {}, securityContext = {} }): string {
@@ -24,8 +31,10 @@ function judgeStaticPod(rejects: readonly string[], { annotations = {}, security
 
 t.test("the AppArmor profile in a static pod's annotation is applied, or the pod is refused", async (t) => {
   for (const [runtime, profile, expected] of [
-    ['sandbox', 'localhost/strict', 'appArmorProfile.localhostProfile'],
-    ['sandbox', 'runtime/default', 'starts'],
+    ['sandbox', 'localhost/strict', 'securityContext.appArmorProfile'],
+    ['sandbox', 'runtime/default', 'securityContext.appArmorProfile'],
+    ['process', 'runtime/default', 'securityContext.appArmorProfile'],
+    ['sandbox', 'unconfined', 'starts'],
     ['containerd', 'localhost/strict', 'starts'],
     ['containerd', 'localhost/', 'metadata.annotations'],
   ] as const) {
@@ -45,6 +54,49 @@ t.test('a pod that asks to be confined by SELinux is refused only on a machine t
   ] as const)
     t.match(judgeStaticPod(findSeLinuxFields(join(modes, mode)), { securityContext: { seLinuxOptions } }), expected);
 });
+
+t.test('containerd refuses the default AppArmor profile only on a machine without AppArmor', async (t) => {
+  const flags = t.testdir({ on: 'Y\n', off: 'N\n' });
+  const securityContext = { appArmorProfile: { type: 'RuntimeDefault' } };
+  for (const [flag, expected] of Object.entries({ on: 'starts', off: 'appArmorProfile', absent: 'appArmorProfile' }))
+    t.match(judgeStaticPod(findAppArmorFields(join(flags, flag)), { securityContext }), expected);
+});
+
+t.test('the process runtime refuses a read-only mount of data that outlasts the pod', async (t) => {
+  const checks = createFieldChecks({
+    ignores: findIgnoredFields.process,
+    rejects: findRejectedFields.process,
+    recordEvent: () => undefined,
+  });
+  for (const [source, readOnly, expected] of [
+    [{ hostPath: { path: '/a' } }, true, 'volumeMounts[0].readOnly'],
+    [{ persistentVolumeClaim: { claimName: 'a' } }, true, 'volumeMounts[0].readOnly'],
+    [{ persistentVolumeClaim: { claimName: 'a', readOnly: true } }, false, 'persistentVolumeClaim.readOnly'],
+    [{ hostPath: { path: '/a' } }, false, 'starts'],
+    [{ emptyDir: {} }, true, 'starts'],
+    [{ secret: { secretName: 'a' } }, true, 'starts'],
+  ] as const) {
+    const { pod, container } = containerWith({
+      volumes: [{ name: 'data', ...source }],
+      main: { volumeMounts: [{ name: 'data', mountPath: '/data', readOnly }] },
+    });
+    t.match(checks.rejectionOf(pod, container)?.message ?? 'starts', expected);
+  }
+});
+
+t.test(
+  'a process runtime that stands in for the sandbox refuses what keeps a container from changing the machine',
+  async (t) => {
+    const capabilities = { drop: ['ALL'] };
+    for (const [uid, securityContext, expected] of [
+      [1000, { readOnlyRootFilesystem: true }, 'readOnlyRootFilesystem'],
+      [0, { capabilities }, 'capabilities.drop'],
+      [0, { capabilities, runAsUser: 1 }, 'starts'],
+      [1000, { capabilities }, 'starts'],
+    ] as const)
+      t.match(judgeStaticPod(findFallbackFields(uid), { securityContext }), expected);
+  },
+);
 
 async function openWithVolume(t: Test, settings: PersistentVolume['spec']) {
   const bench = await openKubelet(t);

@@ -9,7 +9,7 @@ import { defaultLogLimits, type NodeRuntime, groupsPolicyField, recursiveReadOnl
 import { childCgroup, hasSystemd, processesInCgroup } from '@flotilla/linux';
 import { type RegistrySettings, readRegistrySettings } from '@flotilla/oci';
 import { fileOwners } from '../file-owners.ts';
-import { findIgnoredFields, findRejectedFields, findSeLinuxFields } from '../missing-fields.ts';
+import { findAppArmorFields, findIgnoredFields, findRejectedFields, findSeLinuxFields } from '../missing-fields.ts';
 import { createNoticeQueue } from '../notice-queue.ts';
 import { cgroupTimer, defaultPodMaxPids, limitableResources } from '../pod-cgroup.ts';
 import { toSafeInteger } from '@flotilla/wire';
@@ -140,6 +140,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     rejects: [
       ...findRejectedFields.containerd,
       ...findSeLinuxFields(),
+      ...findAppArmorFields(),
       ...(hasGroupsPolicy ? [] : [groupsPolicyField]),
       ...(hasRecursiveReadOnly || (await runcHasRecursiveReadOnly()) ? [] : [recursiveReadOnlyField]),
     ],

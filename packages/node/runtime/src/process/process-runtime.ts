@@ -14,7 +14,7 @@ import {
   type ServiceOptions,
 } from '@flotilla/linux';
 import { fileOwners } from '../file-owners.ts';
-import { findIgnoredFields, findRejectedFields } from '../missing-fields.ts';
+import { findFallbackFields, findIgnoredFields, findRejectedFields } from '../missing-fields.ts';
 import { defaultPodMaxPids } from '../pod-cgroup.ts';
 import { openAddressPool, parseCidr } from './address-pool.ts';
 import { startGuard } from './guard.ts';
@@ -41,6 +41,8 @@ export interface ProcessRuntimeOptions extends ServiceOptions {
    * next runtime adopts them.
    */
   readonly endsWhenKilled?: boolean;
+  /** True if the runtime is used only because the sandbox has failed. It then rejects more fields. Default: false. */
+  readonly isFallback?: boolean | undefined;
   /** Maximum number of processes and threads in a pod, or `Infinity` for no limit. Default: 4096. */
   readonly podMaxPids?: number | undefined;
   readonly clock: Clock;
@@ -92,7 +94,7 @@ export function openProcessRuntime(options: ProcessRuntimeOptions): NodeRuntime 
     fileOwners: canChangeOwners() ? fileOwners() : undefined,
     podsHaveOwnPorts: false,
     ignores: findIgnoredFields.process,
-    rejects: findRejectedFields.process,
+    rejects: [...findRejectedFields.process, ...(options.isFallback ? findFallbackFields(process.getuid?.()) : [])],
     dial: dialTcp,
     notices: ({ signal }) => processNotices(containers, { clock, signal, portsAreShared: true, limitsCpu: false }),
     async close() {

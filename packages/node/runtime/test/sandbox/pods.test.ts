@@ -108,7 +108,7 @@ t.test(
       [!hasOtherUsers, !isRootOfMachine(), false],
     );
     t.ok(
-      node.ignores.includes('SecurityContext.appArmorProfile') &&
+      node.rejects.includes('SecurityContext.appArmorProfile') &&
         node.rejects.includes('Container.volumeDevices') &&
         [...node.ignores, ...node.rejects].every((field) => field.includes('.')),
     );

@@ -50,7 +50,8 @@ function securityOptionsOf({ service, warn, refuse }: Subject): Pick<Task, 'noNe
       if (!noNewPrivileges && !/^(0|f|false)$/i.test(value)) refuse('security_opt', `${option} must be true or false`);
     } else if (key === 'seccomp' || key === 'apparmor') {
       if (value === 'unconfined') unconfined.add(key);
-      else if (value !== 'builtin') refuse('security_opt', `the service would run without the profile of ${option}`);
+      else if (key === 'apparmor' || value !== 'builtin')
+        refuse('security_opt', `the service would run without the profile of ${option}`);
     } else if (key === 'mask' || (key === 'label' && !/^(disable|type[:=](spc|container_runtime)_t)$/.test(value)))
       refuse('security_opt', `the service would run without the confinement of ${option}`);
     // `label=disable` needs no warning, because containers have no SELinux labels here anyway.

@@ -65,6 +65,7 @@ await t.test(
       ['sysctls: [vm.max_map_count=1]', /belongs to the whole machine/],
       ['security_opt: [seccomp=strict.json]', /without the profile/],
       ['security_opt: ["apparmor:own"]', /without the profile/],
+      ['security_opt: ["apparmor:builtin"]', /without the profile/],
       ['security_opt: ["no-new-privileges:yes"]', /must be true or false/],
       ['security_opt: [no-new-privileges], privileged: true', /privileged service/],
       ['security_opt: ["label=level:s0:c1"]', /without the confinement/],
