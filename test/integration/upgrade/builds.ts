@@ -8,7 +8,7 @@ import type { Commands } from '../../support/hosts/commands.ts';
 import { programsDirectory } from '../../support/programs.ts';
 
 /** The commits that wrote each format of a cluster's state. */
-export const formatCommits = ['3678cf01', 'b6810ad7'] as const;
+export const formatCommits = ['3678cf01', 'b6810ad7', 'd5fafbd2'] as const;
 export type FormatCommit = (typeof formatCommits)[number];
 
 /** Each build is the directory of an unpacked npm package. */

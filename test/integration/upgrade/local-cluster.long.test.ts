@@ -38,14 +38,19 @@ async function startAndUpgrade(
   return workload;
 }
 
-void t.test('upgrading a local cluster restarts each pod once, gracefully, and loses no data', { skip }, async (t) => {
-  const workload = await startAndUpgrade(t, 'b6810ad7');
-  await workload.check(t, { restarts: 1 });
-});
+for (const commit of ['b6810ad7', 'd5fafbd2'] as const)
+  void t.test(
+    `an upgrade from ${commit} restarts each pod once, gracefully, and loses no data`,
+    { skip },
+    async (t) => {
+      const workload = await startAndUpgrade(t, commit);
+      await workload.check(t, { restarts: 1 });
+    },
+  );
 
 void t.test('a local cluster with the keepPods setting is upgraded without restarting any pod', { skip }, async (t) => {
   const config = 'name: kept\nprocesses: one\nports: auto\nkubelets: [{name: node-1}]\nnodes: {keepPods: true}';
-  const workload = await startAndUpgrade(t, 'b6810ad7', { config });
+  const workload = await startAndUpgrade(t, 'd5fafbd2', { config });
   await workload.check(t, { restarts: 0 });
 });
 

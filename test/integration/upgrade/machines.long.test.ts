@@ -122,7 +122,7 @@ void t.test(
   'three machines are upgraded one at a time under load, lose no data and restart no pod',
   { skip },
   async (t) => {
-    const { builds, hosts, servers, kubectl, workload } = await startServers(t, 'b6810ad7');
+    const { builds, hosts, servers, kubectl, workload } = await startServers(t, 'd5fafbd2');
     const [first] = servers;
     const addresses = servers.map(({ address }) => address);
     for (const address of addresses) {

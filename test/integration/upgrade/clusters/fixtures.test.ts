@@ -36,7 +36,7 @@ async function unpack(t: Test, format: number, folders: string): Promise<Host> {
 const pick = (contents: Contents, probes: Contents): Contents =>
   Object.fromEntries(Object.entries(contents).filter(([name]) => name in probes));
 
-for (const format of [0, 1]) {
+for (const format of [0, 1, 2]) {
   const { commit, local, machine } = JSON.parse(readFileSync(fixtureFile(format, 'json'), 'utf8')) as Fixture;
 
   void t.test(`a local cluster of commit ${commit} starts with its objects, files and project`, { skip }, async (t) => {
