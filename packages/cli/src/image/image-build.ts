@@ -2,12 +2,11 @@
  * Implements `flotilla image build` and `flotilla image prune`. A build puts the image into the store that the nodes
  * use, and restarts the workloads that use its tags.
  */
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 // oxlint-disable-next-line flotilla/bounded-read -- it reads the user's own input
-import { buffer } from 'node:stream/consumers';
 import { adminKubeconfig } from '@flotilla/cluster';
 import { OperatingError, errorMessageOf, systemClock } from '@flotilla/base';
-import { decodeText } from '@flotilla/base/text-file';
+import { readFileBytes, readStandardInput } from '@flotilla/base/text-file';
 import { type BuildRequest, type BuiltImage, build, pruneBuildCache } from '@flotilla/oci/build';
 import { runningClusters } from '../cluster-choice/choose-cluster.ts';
 import { confirmLoss } from '../terminal/ask.ts';
@@ -69,9 +68,7 @@ export async function createBuildRequest(
   return {
     ...flags,
     context: directory,
-    ...(file === '-'
-      ? { dockerfileText: decodeText(await buffer(process.stdin), 'the Dockerfile') }
-      : { dockerfile: file }),
+    ...(file === '-' ? { dockerfileText: await readStandardInput() } : { dockerfile: file }),
     tags,
     args: parsePairs(buildArg, env),
     labels: parsePairs(
@@ -181,7 +178,7 @@ function readSecret(flag: string, env: ImageContext['env']): readonly [string, U
     return [id, Buffer.from(value)];
   }
   try {
-    return [id, readFileSync(src ?? id)];
+    return [id, readFileBytes(src ?? id)];
   } catch (error) {
     throw fail(errorMessageOf(error), error);
   }

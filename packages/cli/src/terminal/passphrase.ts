@@ -1,7 +1,7 @@
 /** Reads a passphrase: from a file, from a pipe, or from the terminal without echo. */
-import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
+import { readFileBytes } from '@flotilla/base/text-file';
 
 /**
  * Reads a passphrase from the first line of `file`, or else from standard input. If `isNew` is true and the input is a
@@ -15,16 +15,17 @@ export async function readPassphrase({
   readonly file: string | undefined;
   readonly isNew: boolean;
 }): Promise<string> {
-  const passphrase = file === undefined ? await ask(isNew) : await firstLine(file);
+  const passphrase = file === undefined ? await ask(isNew) : firstLine(file);
   if (passphrase !== '') return passphrase;
   throw new OperatingError('NO_PASSPHRASE', 'a passphrase is needed: type it, pipe it in, or give --passphrase-file');
 }
 
-async function firstLine(file: string): Promise<string> {
-  const text = await readFile(file, 'utf8').catch((cause: unknown) => {
+function firstLine(file: string): string {
+  try {
+    return readFileBytes(file).toString().split(/\r?\n/, 1)[0] ?? '';
+  } catch (cause) {
     throw new OperatingError('NO_PASSPHRASE', `--passphrase-file can't be read: ${errorMessageOf(cause)}`, { cause });
-  });
-  return text.split(/\r?\n/, 1)[0] ?? '';
+  }
 }
 
 async function ask(isNew: boolean): Promise<string> {

@@ -12,13 +12,13 @@ export type SliceTemplate = Pick<v1.ResourceSliceSpec, 'driver' | 'devices' | 's
  * device in two slices
  */
 export async function readSliceTemplates(file: string): Promise<readonly SliceTemplate[]> {
-  const [{ readTextFile }, { parseYamlStream }] = await Promise.all([
+  const [{ readTextFile }, { flattenLists, parseYamlStream }] = await Promise.all([
     import('@flotilla/base/text-file'),
     import('@flotilla/base/parse-yaml'),
   ]);
   try {
-    const objects = parseYamlStream(readTextFile(file)).flatMap(({ value }): unknown =>
-      isRecord(value) && Array.isArray(value['items']) ? value['items'] : (value ?? []),
+    const objects = parseYamlStream(readTextFile(file)).flatMap(({ value }) =>
+      value === null ? [] : flattenLists(value),
     );
     if (objects.length === 0 || objects.some((object) => !isRecord(object) || object['kind'] !== resourceSlices.kind)) {
       throw new Error('it must have one or more ResourceSlices, and nothing else');

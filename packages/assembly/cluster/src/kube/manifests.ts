@@ -1,19 +1,11 @@
 /**
- * Parses Kubernetes objects from YAML or JSON manifest files. A file may contain several documents, and a `List` is
+ * Parses Kubernetes objects from YAML or JSON manifest files. A file may contain several documents, and a list is
  * split into its items.
  */
-import { readFileSync } from 'node:fs';
-import {
-  type JsonObject,
-  OperatingError,
-  errorMessageOf,
-  isRecord,
-  recordsInList,
-  stringOrEmpty,
-} from '@flotilla/base';
-import { decodeText } from '@flotilla/base/text-file';
+import { type JsonObject, OperatingError, errorMessageOf, isRecord, stringOrEmpty } from '@flotilla/base';
+import { decodeText, readDescriptor, readTextFile } from '@flotilla/base/text-file';
 import { failInFile } from '@flotilla/base/config-file';
-import { parseYamlStream } from '@flotilla/base/parse-yaml';
+import { flattenLists, parseYamlStream } from '@flotilla/base/parse-yaml';
 import { manifestFiles } from './manifest-files.ts';
 
 export interface Manifest {
@@ -33,10 +25,12 @@ export function readManifests(path: string): readonly Manifest[] {
   return manifestFiles(path).flatMap(readFile);
 }
 
+const standardInput = 'standard input';
+
 function readFile(file: string): readonly Manifest[] {
   let source: string;
   try {
-    source = decodeText(readFileSync(file === '-' ? 0 : file), file === '-' ? 'standard input' : file);
+    source = file === '-' ? decodeText(readDescriptor(0, standardInput), standardInput) : readTextFile(file);
   } catch (error) {
     throw new OperatingError('MANIFEST_INVALID', `cannot read ${file}: ${errorMessageOf(error)}`, { cause: error });
   }
@@ -47,17 +41,16 @@ export function parseManifests(source: string, file: string): readonly Manifest[
   const fail = failInFile({ file, code: 'MANIFEST_INVALID' });
   const problems: string[] = [];
   const manifests: Manifest[] = [];
-  for (const { value, line } of parseYamlStream(source, { fail, allowsRepeatedKeys: true })) {
-    if (value === null) continue;
-    const objects = isRecord(value) && value['kind'] === 'List' ? recordsInList(value['items']) : [value];
-    for (const object of objects) {
+  const documents = parseYamlStream(source, { fail, allowsRepeatedKeys: true }).filter(({ value }) => value !== null);
+  if (documents.length === 0) throw new OperatingError('MANIFEST_INVALID', `${file} holds no objects`);
+  for (const { value, line } of documents) {
+    for (const object of flattenLists(value)) {
       const manifest = manifestOf(object);
       if (typeof manifest === 'string') problems.push(`${file}:${line}: ${manifest}`);
       else manifests.push(manifest);
     }
   }
   if (problems.length > 0) throw new OperatingError('MANIFEST_INVALID', problems.join('\n'));
-  if (manifests.length === 0) throw new OperatingError('MANIFEST_INVALID', `${file} holds no objects`);
   return manifests;
 }
 

@@ -58,6 +58,7 @@ function parseForEditing(
   const { value } = parseYaml(source, {
     scalars: coreScalars,
     allowsRepeatedKeys: true,
+    mergesInOrder: true,
     fail: (reason, { line }) => unchanged(file, `line ${line}: ${reason}`),
   });
   return parse(formatYaml(value));

@@ -2,7 +2,6 @@
  * Defines the monitoring flags of the scheduler, the controller manager, the proxy and the DNS server, and starts their
  * health and metrics servers.
  */
-import { readFile } from 'node:fs/promises';
 import { configMaps, gitVersion } from '@flotilla/api';
 import { type ApiClient } from '../client/client.ts';
 import { createApiClient } from '../client/open-client.ts';
@@ -24,6 +23,7 @@ import {
   systemClock,
 } from '@flotilla/base';
 import { loadKubeconfig } from '@flotilla/base/kubeconfig';
+import { readTextFile } from '@flotilla/base/text-file';
 import {
   type CheckResult,
   type EndpointOptions,
@@ -247,7 +247,7 @@ export async function readFlag<T extends string>(
   const path = flags[name];
   if (path === undefined) return undefined;
   try {
-    return await readFile(path, 'utf8');
+    return readTextFile(path);
   } catch (error) {
     throw new OperatingError('INVALID_OPTIONS', `--${name}: ${errorMessageOf(error)}`, { cause: error });
   }

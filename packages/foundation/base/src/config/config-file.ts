@@ -2,7 +2,14 @@
 import { type Path, type Problem, type Schema, checkDocument, pathText } from './schema.ts';
 import { readTextFile } from '../disk/text-file.ts';
 import { OperatingError, errorMessageOf } from '../errors.ts';
-import { type ScalarRules, type YamlDocument, type YamlOptions, parseYaml, textScalars } from '../yaml/parse.ts';
+import {
+  type ScalarRules,
+  type YamlDocument,
+  type YamlOptions,
+  kubernetesScalars,
+  parseYaml,
+  textScalars,
+} from '../yaml/parse.ts';
 
 export interface ConfigSource {
   readonly file: string;
@@ -41,6 +48,7 @@ export function readConfig(source: ConfigSource): ConfigDocument {
 export function parseConfig(text: string, source: ConfigSource): ConfigDocument {
   const options = { ...source, fail: failInFile(source) };
   const document = parseYaml(text, options);
+  const mergesInOrder = (source.scalars ?? kubernetesScalars) === kubernetesScalars;
   let texts: unknown;
   const describe = (problems: readonly Problem[]): readonly string[] => {
     const lines = problems
@@ -52,7 +60,7 @@ export function parseConfig(text: string, source: ConfigSource): ConfigDocument 
   return {
     value: document.value ?? {},
     textAt(path) {
-      texts ??= parseYaml(text, { ...options, scalars: textScalars }).value;
+      texts ??= parseYaml(text, { ...options, scalars: textScalars, mergesInOrder }).value;
       const found = path.reduce(childOf, texts);
       return typeof found === 'string' ? found : undefined;
     },

@@ -175,7 +175,7 @@ export async function parseKubeconfig(text: string): Promise<unknown> {
     return JSON.parse(text) as unknown;
   } catch {
     const { coreScalars, parseYaml } = await import('../yaml/parse.ts');
-    return parseYaml(text, { scalars: coreScalars, allowsRepeatedKeys: true }).value;
+    return parseYaml(text, { scalars: coreScalars, allowsRepeatedKeys: true, mergesInOrder: true }).value;
   }
 }
 

@@ -1,11 +1,50 @@
-/** Turns the files that users write into text. They are UTF-8, or have a byte order mark that says otherwise. */
-import { readFileSync } from 'node:fs';
+/**
+ * The one reader of the files that users name. It bounds their size, and turns them into text. They are UTF-8, or have
+ * a byte order mark that says otherwise.
+ */
+import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js';
 import { OperatingError } from '../errors.ts';
+import { ByteCollector, readBytes } from '../limits/read-bytes.ts';
 
-/** @throws OperatingError `TEXT_INVALID`, or Node's error if the file can't be read */
-export function readTextFile(file: string): string {
-  return decodeText(readFileSync(file), file);
+export const fileMaxBytes = 64 * 1024 ** 2;
+
+const tooLarge = (file: string, maxBytes: number): OperatingError =>
+  new OperatingError('FILE_TOO_LARGE', `${file} is larger than ${maxBytes / 1024 ** 2} MiB`);
+
+/** @throws OperatingError `FILE_TOO_LARGE` or `TEXT_INVALID`, or Node's error if the file can't be read */
+export function readTextFile(file: string, maxBytes = fileMaxBytes): string {
+  return decodeText(readFileBytes(file, maxBytes), file);
+}
+
+/** @throws OperatingError `FILE_TOO_LARGE` or `TEXT_INVALID` */
+export async function readStandardInput(maxBytes = fileMaxBytes): Promise<string> {
+  const name = 'standard input';
+  return decodeText(await readBytes(process.stdin, maxBytes, () => tooLarge(name, maxBytes)), name);
+}
+
+/** @throws OperatingError `FILE_TOO_LARGE`, or Node's error if the file can't be read */
+export function readFileBytes(file: string, maxBytes = fileMaxBytes): Buffer {
+  const descriptor = openSync(file, 'r');
+  try {
+    return readDescriptor(descriptor, file, maxBytes);
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+/** Reads to the end. It counts the bytes, because a pipe or a device does not tell its size. */
+export function readDescriptor(descriptor: number, name: string, maxBytes = fileMaxBytes): Buffer {
+  const { size } = fstatSync(descriptor);
+  if (size > maxBytes) throw tooLarge(name, maxBytes);
+  const content = new ByteCollector();
+  for (;;) {
+    const bytes = Buffer.allocUnsafe(Math.max(size - content.size, 4000));
+    const count = readSync(descriptor, bytes);
+    if (count === 0) return content.take();
+    if (content.size + count > maxBytes) throw tooLarge(name, maxBytes);
+    content.add(bytes.subarray(0, count));
+  }
 }
 
 /**

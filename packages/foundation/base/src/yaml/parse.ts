@@ -4,9 +4,10 @@
  * mean gigabytes, or a circular value.
  */
 import { type EventType, type LoadOptions, FAILSAFE_SCHEMA, type State, Type, YAMLException, loadAll } from 'js-yaml';
-import { createLineIndex } from './lines.ts';
+import { createLineIndex, mergeTag } from './lines.ts';
 import { type ScalarRules, kubernetesScalars } from './scalars.ts';
 
+export { flattenLists } from './lists.ts';
 export { type ScalarRules, coreScalars, goScalars, kubernetesScalars, textScalars } from './scalars.ts';
 
 export interface YamlPosition {
@@ -21,6 +22,11 @@ export interface YamlOptions {
   readonly scalars?: ScalarRules;
   /** Whether the last value of a repeated key wins, as in kubectl. Default: such a key is an error. */
   readonly allowsRepeatedKeys?: boolean;
+  /**
+   * Whether `<<` overwrites the keys before it, as in kubectl. In YAML's specification and in Compose, a mapping's own
+   * keys win. Default: true with `kubernetesScalars`.
+   */
+  readonly mergesInOrder?: boolean;
   /** Returns the value of a node with a tag such as `!reset`. Default: the tag is ignored. */
   readonly onTag?: (tag: string, value: unknown) => unknown;
   /** The maximum size of all documents as JSON. Default: ten times the text's length, and at least 16 million. */
@@ -48,7 +54,8 @@ const failAtLine = (reason: string, { line }: YamlPosition): Error => new Error(
 /** Parses a stream of YAML documents, or JSON objects in a row. */
 export function parseYamlStream(text: string, options: YamlOptions = {}): readonly YamlDocument[] {
   const { maxLength = Math.max(10 * text.length, 16e6), maxDepth = 1000, fail = failAtLine } = options;
-  const [documents, index, budget] = [[] as YamlDocument[], createLineIndex(), { left: maxLength }];
+  const { scalars = kubernetesScalars, mergesInOrder = scalars === kubernetesScalars } = options;
+  const [documents, index, budget] = [[] as YamlDocument[], createLineIndex({ mergesInOrder }), { left: maxLength }];
   const countList = listCounter(maxLength);
   let [firstLine, line] = [1, 1];
   const listener = (event: EventType, state: State): void => {
@@ -77,7 +84,7 @@ export function parseYamlStream(text: string, options: YamlOptions = {}): readon
     if (!(error instanceof YAMLException)) throw error;
     // The parser adds a line break, so it would place an error at the end of the text on a line that does not exist.
     const lastLine = text.trimEnd().split('\n').length;
-    throw fail(describeError(error), {
+    throw fail(describeError(error) + describeFalseSpace(text), {
       line: Math.min(firstLine + error.mark.line, lastLine),
       column: error.mark.column + 1,
     });
@@ -115,7 +122,7 @@ function createSchema({ scalars = kubernetesScalars, onTag }: YamlOptions) {
   };
   return FAILSAFE_SCHEMA.extend({
     implicit: [
-      new Type(`${standard}merge`, { kind: 'scalar', resolve: (text: unknown) => text === '<<' }),
+      new Type(mergeTag, { kind: 'scalar', resolve: (text: unknown) => text === '<<' }),
       new Type('plain', { kind: 'scalar', construct: (text: string | null) => scalars(text ?? '') }),
     ],
     explicit: (['scalar', 'sequence', 'mapping'] as const).map(
@@ -138,6 +145,19 @@ function describeError({ reason, mark }: YAMLException): string {
   if (reason !== 'duplicated mapping key') return reason;
   const [, key] = /^["']?([\w./-]+)["']? *:/.exec(mark.buffer.slice(mark.position)) ?? [];
   return key === undefined ? reason : `key "${key}" already set in map`;
+}
+
+/** Matches a character that looks like a space, or like nothing, in an indentation or after a colon or a dash. */
+const falseSpace = /[\u00A0\u2000-\u200B\u202F\u205F\u3000](?<=(?:^[ \t]{0,200}|[:-]).)/m;
+
+/** Text that was pasted from a web page often has such spaces, and the parser then fails on a later line. */
+function describeFalseSpace(text: string): string {
+  const found = falseSpace.exec(text);
+  if (!found) return '';
+  const line = text.slice(0, found.index).split('\n').length;
+  const code = found[0].charCodeAt(0).toString(16).toUpperCase().padStart(4, '0');
+  const name = code === '00A0' ? 'a no-break space' : 'a typographic space';
+  return `; line ${line} has ${name} (U+${code}), which YAML does not read as a space`;
 }
 
 /**

@@ -1,9 +1,10 @@
 /** Tests the reader of users' files. `test/differential/saved-files.test.ts` compares it with kubectl and Compose. */
+import { truncateSync } from 'node:fs';
 import t from 'tap';
 import { checkConfig, parseConfig } from '@flotilla/base/config-file';
 import { coreScalars, parseYaml, parseYamlStream } from '@flotilla/base/parse-yaml';
 import { anyText, boolean, integer, mapping } from '@flotilla/base/schema';
-import { decodeText } from '@flotilla/base/text-file';
+import { decodeText, fileMaxBytes, readFileBytes, readTextFile } from '@flotilla/base/text-file';
 
 t.test('decodeText honors a byte order mark, and names the line of an invalid byte', async (t) => {
   const wide = Buffer.from('\uFEFFgrüße', 'utf16le');
@@ -15,6 +16,29 @@ t.test('decodeText honors a byte order mark, and names the line of an invalid by
     [wide.subarray(0, -1), 'line 1 of f is not valid UTF-16LE: save the file as UTF-8'],
   ] as const;
   for (const [bytes, message] of refusals) t.throws(() => decodeText(bytes, 'f'), { code: 'TEXT_INVALID', message });
+});
+
+t.test('a file of up to 64 MiB is read, and a larger or an endless one is refused', async (t) => {
+  const file = `${t.testdir({ file: '' })}/file`;
+  truncateSync(file, 64 * 1024 ** 2);
+  t.equal(readFileBytes(file).length, fileMaxBytes);
+  for (const size of [fileMaxBytes + 1, 2 ** 36]) {
+    truncateSync(file, size);
+    t.throws(() => readTextFile(file), { code: 'FILE_TOO_LARGE', message: `${file} is larger than 64 MiB` });
+  }
+  t.throws(() => readTextFile('/dev/zero', 2 ** 20), { message: '/dev/zero is larger than 1 MiB' });
+});
+
+t.test("`<<` overwrites the keys before it in a manifest, but not in YAML's own rules", async (t) => {
+  const text = 'a: &a {x: 1, w: 1}\nb:\n  x: 2\n  <<: *a\n  w: 2\nc: {"<<": 3}';
+  t.hasStrict(parseYaml(text).value, { b: { x: 1, w: 2 }, c: { '<<': 3 } });
+  t.hasStrict(parseYaml(text, { scalars: coreScalars }).value, { b: { x: 2, w: 2 } });
+});
+
+t.test('a syntax error names a space that was pasted from a web page', async (t) => {
+  t.throws(() => parseYaml('# a\nname:\u00A0shop\nservices:\n  web: 1'), /line 2 has a no-break space \(U\+00A0\)/);
+  t.throws(() => parseYaml('a:\n  b: 1\n\u2003c\nd: 1'), /line 3 has a typographic space \(U\+2003\)/);
+  t.throws(() => parseYaml('a: "x\u00A0y"\n- b'), /^(?!.*space)/);
 });
 
 t.test('each format keeps its own reading of scalars', async (t) => {

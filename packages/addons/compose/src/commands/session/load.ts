@@ -1,7 +1,7 @@
 /** Loads the compose project that the flags of `flotilla compose` select. */
 // oxlint-disable-next-line flotilla/bounded-read -- it reads the user's own input
-import { buffer } from 'node:stream/consumers';
-import { decodeText } from '@flotilla/base/text-file';
+import { readStandardInput } from '@flotilla/base/text-file';
+import { fileMaxBytes } from '../../project/loader/model.ts';
 import { type LoadChecks, loadProject } from '../../project/loader/load.ts';
 import { type Project } from '../../project/loader/project.ts';
 
@@ -41,7 +41,7 @@ export async function loadInvokedProject(
     cwd: process.cwd(),
     env,
     files: flags.file,
-    stdin: flags.file?.includes('-') ? decodeText(await buffer(process.stdin), 'standard input') : undefined,
+    stdin: flags.file?.includes('-') ? await readStandardInput(fileMaxBytes) : undefined,
     envFiles: flags.envFile,
     name: flags.projectName,
     directory: flags.projectDirectory,

@@ -3,11 +3,11 @@
  * top of the files that it `include`s, its `extends` keys are resolved, and the result is merged on top of the
  * preceding documents.
  */
-import { closeSync, existsSync, openSync, readSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OperatingError, errorCodeOf, isRecord, errorMessageOf } from '@flotilla/base';
 import type { Path } from '@flotilla/base/schema';
-import { decodeText } from '@flotilla/base/text-file';
+import { readTextFile } from '@flotilla/base/text-file';
 import {
   type Document,
   type Node,
@@ -40,7 +40,7 @@ export interface Loading extends Reading {
   readonly includedContents: Map<string, string>;
 }
 
-const fileMaxBytes = 4 << 20;
+export const fileMaxBytes = 4 << 20;
 const maxServices = 1000;
 /**
  * Loading a project may process only a limited number of YAML values. Each YAML document counts as this many additional
@@ -49,32 +49,14 @@ const maxServices = 1000;
 const documentCost = 200;
 
 /**
- * Reads a file as UTF-8, and throws if it exceeds `fileMaxBytes`. It counts bytes while reading, because the file may
- * be a pipe, whose size is not known in advance.
- */
-function readLimited(file: string): string {
-  const [descriptor, bytes] = [openSync(file, 'r'), Buffer.allocUnsafe(fileMaxBytes + 1)];
-  try {
-    for (let size = 0; size <= fileMaxBytes;) {
-      const count = readSync(descriptor, bytes.subarray(size));
-      if (count === 0) return decodeText(bytes.subarray(0, size), file);
-      size += count;
-    }
-    throw new Error('it is larger than 4 MiB');
-  } finally {
-    closeSync(descriptor);
-  }
-}
-
-/**
  * Reads a text file of the project. `from` is the position that referenced the file, for error messages.
  * @throws OperatingError `COMPOSE_INVALID` if the file is missing, unreadable or too large
  */
 export function readText(file: string, from?: Position): string {
   try {
-    return readLimited(file);
+    return readTextFile(file, fileMaxBytes);
   } catch (error) {
-    if (errorCodeOf(error) === 'TEXT_INVALID') throw new OperatingError('COMPOSE_INVALID', errorMessageOf(error));
+    if (error instanceof OperatingError) throw new OperatingError('COMPOSE_INVALID', errorMessageOf(error));
     const message =
       errorCodeOf(error) === 'ENOENT' ? `${file} does not exist` : `can't read ${file}: ${errorMessageOf(error)}`;
     throw from ? invalidFileError(from, message) : new OperatingError('COMPOSE_INVALID', message, { cause: error });

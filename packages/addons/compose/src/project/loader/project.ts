@@ -1,6 +1,7 @@
 /** Defines `Project`, a fully loaded Compose project, and the functions with which commands query and filter it. */
-import { readFileSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
+import { readFileBytes } from '@flotilla/base/text-file';
 import type { Path } from '@flotilla/base/schema';
 import { type Position, invalidFileError } from './document.ts';
 import { escapeDollars } from './interpolation.ts';
@@ -126,7 +127,7 @@ export function readSecretOrConfig(project: Project, section: 'secrets' | 'confi
   const { file, environment, content }: Project['configs'][string] = project[section][name] ?? {};
   const fail = (message: string) => invalidFileError(project.positionOf([section, name]), message);
   if (file !== undefined) {
-    if (statSync(file, { throwIfNoEntry: false })?.isFile()) return readFileSync(file);
+    if (statSync(file, { throwIfNoEntry: false })?.isFile()) return readFileBytes(file);
     throw fail(`${file} is not a file`);
   }
   const included = project.includedContents?.get(`${section}/${name}/${environment}`);
