@@ -1,7 +1,7 @@
 /** Implements `flotilla backup schedule` and `flotilla backup list`. */
 import { existsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { OperatingError, errorCodeOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { listClaims } from '@flotilla/volumes';
 import { type RepositoryAccess, isDirectory } from './repository/access.ts';
 import { type Catalog, filterByCluster } from './repository/catalog.ts';
@@ -96,15 +96,14 @@ async function openOrCreate(
   session: BackupSession,
 ): Promise<string> {
   const { location, report } = restic;
+  const refusal = (text: string): OperatingError => new OperatingError('REPOSITORY_MISSING', text);
   try {
     return await openRepository(restic);
   } catch (error) {
     if (errorCodeOf(error) !== 'REPOSITORY_MISSING') throw error;
-  }
-  const refusal = (text: string): OperatingError => new OperatingError('REPOSITORY_MISSING', text);
-  if (before?.access.location === location) {
-    const advice = 'if it is lost for good, run `flotilla backup schedule --off`, and then this command again';
-    throw refusal(`the cluster's repository is not there: check that its disk is mounted on this machine; ${advice}`);
+    const advice = 'If it is lost for good, run `flotilla backup schedule --off`, and then this command again';
+    if (before?.access.location === location)
+      throw refusal(`the cluster's repository is not there: ${errorMessageOf(error)}. ${advice}`);
   }
   if (isDirectory(location) && !existsSync(dirname(location)))
     throw refusal(`${dirname(location)} does not exist: mount the disk for the backups there, or create the directory`);

@@ -51,7 +51,8 @@ t.test(
     const directory = createDirectory(t, {
       password: ' secret\n',
       empty: '\n',
-      env: 'AWS_KEY=a\nMY_RESTIC_PASSWORD=b\n',
+      env: '\uFEFF# keys\r\nexport AWS_KEY=a#$b=c # old\r\n\nMY_RESTIC_PASSWORD = "b #\nc"\nEMPTY= # none\nHASH=#1',
+      broken: 'A=1\nB="open\n',
       reserved: 'RESTIC_REPOSITORY_FILE=x',
       key: 'KEY',
       hosts: 'HOSTS',
@@ -68,7 +69,7 @@ t.test(
       {
         location: 'sftp:host:local:a',
         password: 'secret',
-        env: { AWS_KEY: 'a', MY_RESTIC_PASSWORD: 'b' },
+        env: { AWS_KEY: 'a#$b=c', MY_RESTIC_PASSWORD: 'b #\nc', EMPTY: '', HASH: '#1' },
         sshKey: 'KEY',
         sshKnownHosts: 'HOSTS',
       },
@@ -92,6 +93,7 @@ t.test(
         { envFile: `${directory}/reserved` },
         '--env-file must not set RESTIC_REPOSITORY_FILE: use --repository and --password-file instead',
       ],
+      [{ envFile: `${directory}/broken` }, 'line 2 of --env-file is not NAME=value'],
       [{ passwordFile: '/absent' }, "--password-file can't be read: ENOENT"],
       [{ envFile: '/absent' }, "--env-file can't be read: ENOENT"],
       [{ repository: 'sftp:a:b', sshKey: '/absent' }, "--ssh-key can't be read"],
@@ -149,7 +151,22 @@ t.test(
     const cases = {
       'Fatal: wrong password or no key found': 'WRONG_PASSWORD: the password does not open the repository',
       'repository is already locked': 'REPOSITORY_LOCKED: restic: repository is already locked',
-      'Is there a repository at x?': 'REPOSITORY_MISSING: restic: Is there a repository at x?',
+      'Fatal: repository contains errors': 'REPOSITORY_DAMAGED: restic: Fatal: repository contains errors',
+      ...Object.fromEntries(
+        Object.entries({
+          'stat /r/config: no such file or directory': 'REPOSITORY_MISSING',
+          'Lstat: file does not exist': 'REPOSITORY_MISSING',
+          '<config/> does not exist': 'REPOSITORY_MISSING',
+          'Stat: The specified key does not exist.': 'REPOSITORY_MISSING',
+          'Stat: The specified bucket does not exist': 'REPOSITORY_MISSING',
+          'Stat: The Access Key Id you provided does not exist in our records.': 'RESTIC_FAILED',
+          'Stat: Access Denied.': 'RESTIC_FAILED',
+          'unexpected HTTP response (401): 401 Unauthorized': 'RESTIC_FAILED',
+        }).map(([reason, code]) => [
+          `Fatal: unable to open config file: ${reason}\nIs there a repository at the following location?\ns3:host`,
+          `${code}: restic: Fatal: unable to open config file: ${reason}`,
+        ]),
+      ),
       'unable to start the sftp session':
         'RESTIC_FAILED: ssh could not log in: check the address, --ssh-key and --ssh-known-hosts; restic: unable to start the sftp session',
       '1\n2\n 3 \n \n4\n5\n6\n7': 'RESTIC_FAILED: restic: 2 3 4 5 6 7',
@@ -255,7 +272,7 @@ t.test(
     t.strictSame(await withScript(t, 'echo null', readCatalog), { backups: [], omissions: [], leftovers: [] });
     t.equal(
       await describeFailure(withScript(t, undefined, readCatalog, { location: 'rest:https://me:pass@nas/' })),
-      'REPOSITORY_MISSING: no repository was found at rest:https://me:***@nas/ (restic: Is there a repository at the following location?)',
+      'REPOSITORY_MISSING: no repository was found at rest:https://me:***@nas/ (restic: Fatal: unable to open config file: no such file or directory)',
     );
   },
 );

@@ -503,11 +503,19 @@ t.test('a backup reports a partial or stale backup directory, and files that a r
   t.match(await backUp({}), [/the hook that fills its backup directory failed/]);
 });
 
+t.test('a check that fails for another reason does not call the repository damaged', async (t) => {
+  const { session, access } = await openCluster(t);
+  await runExpiring(session);
+  writeFileSync(`${access.location}/fail-check`, 'Fatal: connection refused');
+  await runExpiring(session);
+  t.match((await records()).history, { lastRun: { failures: [/^(?!.*damaged).*connection refused/] } });
+});
+
 t.test('a damaged repository fails the run, keeps old backups, and has the same part read again', async (t) => {
   const { session, access, backups } = await openCluster(t);
   await putRecord('history', { verifiedPart: { index: 1, count: 5 } });
   await runExpiring(session);
-  writeFileSync(`${access.location}/fail-check`, 'pack 12ab: does not exist');
+  writeFileSync(`${access.location}/fail-check`, 'pack 12ab: does not exist\nFatal: repository contains errors');
   await runExpiring(session);
   t.match((await records()).history, {
     verifiedPart: { index: 2 },

@@ -2,10 +2,9 @@
  * Reads the location and credentials that restic needs to open a repository from the user's files. Any field of
  * `RepositoryAccess` may contain secrets.
  */
-import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { parseEnv } from 'node:util';
 import { OperatingError, errorMessageOf, redact } from '@flotilla/base';
+import { readFileBytes, readTextFile } from '@flotilla/base/text-file';
 
 export interface RepositoryAccess {
   /** An absolute path, or a location in restic's syntax, such as `sftp:user@host:/path` or `s3:host/bucket`. */
@@ -40,10 +39,12 @@ export function readRepositoryAccess(flags: RepositoryFlags): RepositoryAccess {
   const given = flags.repository.replace(/^local:/, '');
   const location = isDirectory(given) ? resolve(given) : given;
   // The password is trimmed because restic also trims password files, so the same file works when restic is run
-  // directly.
-  const password = readFlagFile('--password-file', flags.passwordFile)?.trim();
+  // directly. Its bytes are not checked, because a repository may already have such a password.
+  const password = readFlagFile('--password-file', flags.passwordFile, (file) =>
+    readFileBytes(file).toString(),
+  )?.trim();
   if (!password) throw invalid("--repository needs --password-file, a file that holds the repository's password");
-  const env = { ...parseEnv(readFlagFile('--env-file', flags.envFile) ?? '') } as Record<string, string>;
+  const env = parseEnvFile(readFlagFile('--env-file', flags.envFile) ?? '');
   const reserved = Object.keys(env).find((name) => /^RESTIC_(PASSWORD|REPOSITORY)/.test(name));
   if (reserved !== undefined)
     throw invalid(`--env-file must not set ${reserved}: use --repository and --password-file instead`);
@@ -53,9 +54,33 @@ export function readRepositoryAccess(flags: RepositoryFlags): RepositoryAccess {
   return { location, password, env, sshKey, sshKnownHosts: readFlagFile('--ssh-known-hosts', flags.sshKnownHosts) };
 }
 
-function readFlagFile(flag: string, file: string | undefined): string | undefined {
+/** Matches one entry of an environment file: an assignment, a comment or an empty line. */
+const envEntry =
+  /[ \t]*(?:(?:export[ \t]+)?([\w.]+)[ \t]*=(?:[ \t]*"([^"]*)"|[ \t]*'([^']*)'|(?![ \t]*["'])(.*?))(?:[ \t]+#.*)?|#.*)?[ \t]*(?:\r?\n|$)/y;
+
+/**
+ * Parses lines of the form `NAME=value`. As in a shell, `#` starts a comment only after a space. Nothing is expanded,
+ * because the values are passwords.
+ */
+function parseEnvFile(text: string): Readonly<Record<string, string>> {
+  const entries: [string, string][] = [];
+  for (envEntry.lastIndex = 0; envEntry.lastIndex < text.length;) {
+    const start = envEntry.lastIndex;
+    const [entry, name, double, single, plain = ''] = envEntry.exec(text) ?? [];
+    if (entry === undefined)
+      throw invalid(`line ${text.slice(0, start).split('\n').length} of --env-file is not NAME=value`);
+    if (name !== undefined) entries.push([name, double ?? single ?? plain.trim()]);
+  }
+  return Object.fromEntries(entries);
+}
+
+function readFlagFile(
+  flag: string,
+  file: string | undefined,
+  read: (file: string) => string = readTextFile,
+): string | undefined {
   try {
-    return file === undefined ? undefined : readFileSync(file, 'utf8');
+    return file === undefined ? undefined : read(file);
   } catch (error) {
     throw invalid(`${flag} can't be read: ${errorMessageOf(error)}`);
   }

@@ -34,11 +34,11 @@ export async function checkRepository(restic: Restic, { index, count }: DataPart
   // cluster's pruning looks like damage, so a failure is confirmed with it.
   try {
     await restic.run([...args, '--no-lock']).catch((error: unknown) => {
-      if (errorCodeOf(error) !== 'RESTIC_FAILED') throw error;
+      if (!['RESTIC_FAILED', 'REPOSITORY_DAMAGED'].includes(errorCodeOf(error) ?? '')) throw error;
       return retryWhileLocked(restic, () => restic.run(args));
     });
   } catch (cause) {
-    if (errorCodeOf(cause) !== 'RESTIC_FAILED') throw cause;
+    if (errorCodeOf(cause) !== 'REPOSITORY_DAMAGED') throw cause;
     const text = `it is damaged, so even new backups may not be restorable; see docs/guides/backups.md#checks (${errorMessageOf(cause)})`;
     throw new OperatingError('REPOSITORY_DAMAGED', text, { cause });
   }

@@ -36,7 +36,7 @@ export interface ResticOptions {
 
 /**
  * Runs restic commands against one repository. Both methods throw OperatingError `RESTIC_MISSING`,
- * `REPOSITORY_MISSING`, `REPOSITORY_LOCKED`, `WRONG_PASSWORD`, `RESTIC_STALLED` or `RESTIC_FAILED`. They also rethrow
+ * `REPOSITORY_MISSING`, `REPOSITORY_DAMAGED`, `REPOSITORY_LOCKED`, `WRONG_PASSWORD`, `RESTIC_STALLED` or `RESTIC_FAILED`. They also rethrow
  * an error of the input stream, and the reason of an aborted signal.
  */
 export interface Restic extends ResticContext {
@@ -208,16 +208,26 @@ async function* streamRestic(
 }
 
 /**
+ * Matches the ways in which restic's backends say that the repository's config is absent. restic asks "Is there a
+ * repository at…" after any failure to read that file, and S3 says of a wrong access key that it "does not exist".
+ */
+const absentConfig =
+  /repository does not exist|unable to open config file: .*?(?:no such file or directory|(?:file|<config\/>|specified (?:key|bucket|blob|container)) does not exist|object doesn't exist|NoSuch(?:Key|Bucket)|(?:Blob|Container)NotFound|Object Not Found|(?:: |Error |StatusCode=)404\b)/;
+const damage = /repository contains errors|invalid data returned/;
+
+/**
  * Converts restic's error output to an OperatingError. It matches the messages, because restic has distinct exit codes
  * only since version 0.17.
  */
 function explainFailure(output: string, access: RepositoryAccess): OperatingError {
+  const reason = output.replace(/ Is there a repository at the following location\?.*/, '');
   const failure = (code: string, hint = ''): OperatingError =>
-    new OperatingError(code, `${hint}restic: ${redactSecrets(output, access)}`);
+    new OperatingError(code, `${hint}restic: ${redactSecrets(reason, access)}`);
   if (output.includes('wrong password'))
     return new OperatingError('WRONG_PASSWORD', 'the password does not open the repository');
   if (output.includes('already locked')) return failure('REPOSITORY_LOCKED');
-  if (output.includes('Is there a repository at')) return failure('REPOSITORY_MISSING');
+  if (absentConfig.test(reason)) return failure('REPOSITORY_MISSING');
+  if (damage.test(output)) return failure('REPOSITORY_DAMAGED');
   // The hint is added because restic often exits before it has forwarded the error message from `ssh`.
   if (output.includes('unable to start the sftp session'))
     return failure('RESTIC_FAILED', 'ssh could not log in: check the address, --ssh-key and --ssh-known-hosts; ');

@@ -14,7 +14,7 @@ import type { RepositoryAccess } from '../../dist/repository/access.js';
  */
 const script = `r=$RESTIC_REPOSITORY
 if [ "$1" = init ]; then mkdir -p "$r/data"; echo 0 > "$r/count"; echo "{\\"id\\":\\"repository-$$\\"}" > "$r/config"; exit; fi
-[ -f "$r/config" ] || { echo 'Is there a repository at the following location?' >&2; exit 1; }
+[ -f "$r/config" ] || { echo "Fatal: unable to open config file: no such file or directory" >&2; exit 1; }
 [ -f "$r/fail-$1" ] && { cat "$r/fail-$1" >&2; exit 1; }
 case "$*" in
 'cat config'*) cat "$r/config" ;;
