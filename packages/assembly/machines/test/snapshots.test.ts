@@ -55,12 +55,23 @@ t.test('saveSnapshot fails if the snapshot is corrupt or would fill the disk', a
   t.strictSame(readdirSync(directory), []);
 });
 
+t.test('snapshots of unknown origin are marked as saved, once', async (t) => {
+  const names = ['2026-01-01T00-00-00Z.db', '2026-01-02T00-00-00Z.db', '2026-01-02T00-00-00Z.saved.db'];
+  const directory = createDirectory(t, Object.fromEntries(names.map((name) => [name, ''])));
+  const saved = () => listSnapshots(directory).map(({ isSaved }) => isSaved);
+  t.strictSame(saved(), [true, true, true]);
+  writeFileSync(snapshotFile(directory, noon), '');
+  writeFileSync(snapshotFile(directory, noon + 1000), '');
+  t.strictSame(saved(), [true, true, true, false, false]);
+});
+
 t.test('snapshot files are named by their timestamp, and listSnapshots ignores other files', async (t) => {
   const files = {
     '2026-06-01T12-00-00Z.db': 'abc',
     '2026-01-01T00-00-00Z.db': '',
     '2026-06-02T00-00-00Z.db.part': '',
     'myZ.db': '',
+    '.marked': '',
     '2026-06-01': '',
   };
   const directory = createDirectory(t, files);
@@ -75,7 +86,7 @@ t.test('snapshot files are named by their timestamp, and listSnapshots ignores o
   ]);
   t.strictSame(listSnapshots(`${directory}/absent`), []);
   t.equal(snapshotFile(directory, noon + 61_234), `${directory}/2026-06-01T12-01-01Z.db`);
-  t.equal(readdirSync(directory).length, 4, 'only the interrupted snapshot is removed');
+  t.equal(readdirSync(directory).length, 5, 'only the interrupted snapshot is removed');
   const second = snapshotFile(directory, noon + 250);
   t.equal(second, `${directory}/2026-06-01T12-00-00.250Z.db`, 'a snapshot never replaces one of the same second');
   writeFileSync(second, '');
@@ -156,13 +167,13 @@ t.test('the snapshots component takes a due snapshot exactly once, and removes e
   const [api, clock, directory] = [
     createMemoryServer().client(),
     createSteppedClock(),
-    createDirectory(t, { '2026-06-01T10-30-00Z.db': '' }),
+    createDirectory(t, { '.marked': '', '2026-06-01T10-30-00Z.db': '' }),
   ];
   await create(api, configMaps, { metadata: schedulePlace, data: { interval: '1h', retention: '1' } });
   const { logger } = await startKind(t, 'snapshots', { directory }, { clock, admin: { api, etcd } });
   await clock.step();
   await clock.step();
-  t.strictSame(readdirSync(directory), ['2026-06-01T12-00-20Z.db']);
+  t.strictSame(readdirSync(directory), ['.marked', '2026-06-01T12-00-20Z.db']);
   t.strictSame(logger.take(), [
     ['info', 'saved a snapshot', { file: `${directory}/2026-06-01T12-00-20Z.db`, revision: 1 }],
   ]);

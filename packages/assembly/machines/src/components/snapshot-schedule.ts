@@ -4,7 +4,7 @@
  */
 import { rmSync } from 'node:fs';
 import { type Component, requireProvided } from '@flotilla/cluster';
-import { listSnapshots, snapshotFile } from '../snapshots/snapshot-files.ts';
+import { listSnapshots, prepareSnapshotDirectory, snapshotFile } from '../snapshots/snapshot-files.ts';
 import { planSnapshots, readSchedule, saveSnapshot } from '../snapshots/snapshots.ts';
 import { runPeriodically } from './periodically.ts';
 
@@ -20,6 +20,7 @@ export const scheduledSnapshots: Component<SnapshotScheduleOptions> = {
     const [logger, clock] = [context.logger(), context.clock];
     return runPeriodically({ task: 'take a scheduled snapshot', periodMs, clock, logger }, async (signal) => {
       const schedule = await readSchedule(api, signal);
+      prepareSnapshotDirectory(directory);
       const plan = () => planSnapshots(listSnapshots(directory), schedule, clock.wallMs());
       if (plan().isDue) {
         const file = snapshotFile(directory, clock.wallMs());

@@ -104,7 +104,7 @@ await t.test(
         await takeBackup(file, passphrase, one);
         t.match(one.said().join('\n'), /^took a snapshot of revision \d+; encrypting it with the cluster's keys$/);
         t.strictSame(
-          readdirSync(one.state.snapshots).filter((name) => !name.endsWith('.db')),
+          readdirSync(one.state.snapshots).filter((name) => !name.endsWith('.db') && name !== '.marked'),
           [],
         );
         t.notMatch(readFileSync(file, 'latin1'), /PRIVATE KEY/);
