@@ -157,6 +157,7 @@ const install: Readonly<Record<Library, (manifest: string, directory: string, fi
   'add-ons': createEnvironment,
   'docker-cli': createEnvironment,
   grpcurl: createEnvironment,
+  'helm-3': createEnvironment,
   mdbook: createEnvironment,
   minio: createEnvironment,
   mongodb: createEnvironment,

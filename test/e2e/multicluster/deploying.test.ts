@@ -3,7 +3,16 @@
  * real kubectl and helm against a default `flotilla up` cluster that has joined itself as a child cluster.
  */
 import { once } from 'node:events';
-import { copyFileSync, mkdirSync, mkdtempSync, chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  chmodSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -20,6 +29,7 @@ import {
   resourceQuotas,
   secrets,
   services,
+  statefulSets,
 } from '@flotilla/api';
 import { type ResourceType, createApiClient, isForbidden, loadKubeconfig, unlessNotFound } from '@flotilla/api-client';
 import type { JsonObject } from '@flotilla/base';
@@ -28,7 +38,7 @@ import { until } from '@flotilla/base/test/support/until';
 import * as addon from '@flotilla/multicluster';
 import * as apps from '@flotilla/multicluster/apps';
 import t from 'tap';
-import { kubernetesProgram, skipWithout } from '../../support/programs.ts';
+import { kubernetesProgram, programPath, skipWithout } from '../../support/programs.ts';
 import { runCommand, startCluster } from '../../support/cluster.ts';
 import { missingTools } from '../../support/tools.ts';
 
@@ -83,16 +93,43 @@ spec:
   versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, properties: {masts: {type: integer}}}}}]`,
 };
 
+/** Returns a chart with two CRDs, neither of which begins with `---`, and a StatefulSet. */
+function databaseChart(name: string, version: number): Readonly<Record<string, string>> {
+  const definition = (kind: string) => `apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: ${kind}s.${name}.example.com}
+spec:
+  group: ${name}.example.com
+  scope: Namespaced
+  names: {kind: ${kind.toUpperCase()}, plural: ${kind}s}
+  versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, title: v${version}}}}]
+`;
+  return {
+    'Chart.yaml': `{apiVersion: v2, name: ${name}, version: ${version}.0.0}`,
+    'crds/apple.yaml': definition('apple'),
+    'charts/inner/Chart.yaml': '{apiVersion: v2, name: inner, version: 1.0.0}',
+    'charts/inner/crds/pear.yaml': definition('pear'),
+    'templates/database.yaml': `apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: db}
+spec:
+  replicas: 0
+  selector: {matchLabels: {app: db}}
+  template: {metadata: {labels: {app: db}}, spec: {containers: [{name: db, image: db}]}}`,
+  };
+}
+
 t.test(
   'a multicluster parent deploys templates and Helm charts to its children, and isolates tenants',
-  { skip: missingTools('kubectl') || skipWithout('kubernetes') },
+  { skip: missingTools('kubectl') || skipWithout('kubernetes') || skipWithout('helm-3') },
   async (t) => {
     // Copy helm to a world-readable directory, because the user that runs the cluster cannot read the test tools
     // directory.
     const cwd = mkdtempSync(join(tmpdir(), 'flotilla-charts-'));
     t.teardown(() => rmSync(cwd, { recursive: true }));
     chmodSync(cwd, 0o755);
-    copyFileSync(process.env['HELM'] ?? kubernetesProgram('helm'), join(cwd, 'helm'));
+    const helms = { 3: join(programPath('helm-3'), 'bin/helm'), 4: kubernetesProgram('helm') };
+    copyFileSync(helms[4], join(cwd, 'helm'));
     const cluster = await startCluster(t, { isDefault: true, env: { PATH: `${cwd}:${process.env['PATH']}` } });
     const access = { ...(await loadKubeconfig(cluster.kubeconfig)), transport: 'rest' } as const;
     const admin = createApiClient(access);
@@ -278,22 +315,26 @@ t.test(
       },
     );
 
+    const server = createServer(({ url = '', headers }, response) => {
+      if (headers.authorization === `Basic ${btoa('me:secret')}`) response.end(readFileSync(join(cwd, basename(url))));
+      else response.writeHead(401).end();
+    }).listen(0, '127.0.0.1');
+    t.teardown(() => void server.close());
+    await once(server, 'listening');
+    const repo = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const publish = async (chart: string, files: Readonly<Record<string, string>>): Promise<void> => {
+      for (const [name, text] of Object.entries(files)) {
+        mkdirSync(dirname(join(cwd, chart, name)), { recursive: true });
+        writeFileSync(join(cwd, chart, name), text);
+      }
+      t.match(await runCommand('sh', ['-c', `./helm package ${chart} && ./helm repo index .`], { cwd }), { code: 0 });
+    };
+    const releases = async () => (await admin.resource(apps.helmReleases).list()).items;
+
     await t.test(
       'the multicluster agent installs a Helm chart from a private repository, applies overrides, repairs drift and uninstalls all but its claims',
       async (t) => {
-        for (const [name, text] of Object.entries(chartFiles)) {
-          mkdirSync(dirname(join(cwd, 'greeter', name)), { recursive: true });
-          writeFileSync(join(cwd, 'greeter', name), text);
-        }
-        t.match(await runCommand('sh', ['-c', './helm package greeter && ./helm repo index .'], { cwd }), { code: 0 });
-        const server = createServer(({ url = '', headers }, response) => {
-          if (headers.authorization === `Basic ${btoa('me:secret')}`)
-            response.end(readFileSync(join(cwd, basename(url))));
-          else response.writeHead(401).end();
-        }).listen(0, '127.0.0.1');
-        t.teardown(() => void server.close());
-        await once(server, 'listening');
-        const repo = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+        await publish('greeter', chartFiles);
         const chart = app('HelmChart', web, {
           repo,
           chart: 'greeter',
@@ -317,7 +358,6 @@ t.test(
         const [maps, at] = [admin.resource(configMaps), { ...web, namespace: 'charts' }];
         const untilData = (data: object) =>
           until(`the data is ${JSON.stringify(data)}`, async () => deepEqual((await maps.get(at)).data, data));
-        const releases = async () => (await admin.resource(apps.helmReleases).list()).items;
 
         await apply(subscription('chart', chart, boat), chart, boat, values('greeting: ahoy'));
         await untilReady('chart');
@@ -383,5 +423,41 @@ t.test(
         t.equal(adopted.metadata.uid, claims[0]?.metadata.uid, 'a chart that returns adopts its claim');
       },
     );
+
+    for (const [major, helm] of Object.entries(helms))
+      await t.test(
+        `with Helm ${major}, all CRDs of a chart are upgraded, and the owner of a claim stays`,
+        async (t) => {
+          const name = `helm${major}`;
+          copyFileSync(helm, join(cwd, 'helm.new'));
+          renameSync(join(cwd, 'helm.new'), join(cwd, 'helm'));
+          const findRelease = async () => (await releases()).find(({ spec }) => spec.chart === name);
+          for (const version of [1, 2]) {
+            await publish(name, databaseChart(name, version));
+            const source = { repo, chart: name, version: `${version}.0.0`, chartPullSecret: { name: 'key' } };
+            const chart = app('HelmChart', { ...web, name }, { ...source, targetNamespace: name, replaceCRDs: true });
+            await apply(subscription(name, chart), chart);
+            await until('it is deployed', async () => (await findRelease())?.status?.version, { equals: version });
+          }
+          const titles = await kubectl(
+            `get crd apples.${name}.example.com pears.${name}.example.com -o jsonpath={..title}`,
+          );
+          t.equal(titles.stdout, 'v2 v2');
+
+          const at = { namespace: name, name: 'db' };
+          const { uid = '' } = (await admin.resource(statefulSets).get(at)).metadata;
+          await admin.resource(persistentVolumeClaims).create({
+            apiVersion: 'v1',
+            kind: 'PersistentVolumeClaim',
+            metadata: { ...at, ownerReferences: [{ apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'db', uid }] },
+            spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Mi' } } },
+          });
+          await apps.deleteFromClusters(admin, [subscription(name)], options);
+          await until('the removal is refused', async () => (await findRelease())?.status?.reason ?? '', {
+            includes: `would also delete the PersistentVolumeClaim ${name}/db`,
+          });
+          t.equal((await admin.resource(persistentVolumeClaims).get(at)).metadata.deletionTimestamp, undefined);
+        },
+      );
   },
 );

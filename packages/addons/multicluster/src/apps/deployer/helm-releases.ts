@@ -7,7 +7,8 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import { type KubeObject, type Readiness, applyMergePatch, customResourceDefinitions, secrets } from '@flotilla/api';
 import { type ApiClient, type ObjectName, createWorkQueue, unlessNotFound } from '@flotilla/api-client';
 import { endAfter, isRecord, timeoutSignal, parseExactJson, stringifyExactJson } from '@flotilla/base';
-import { shortDigest, toFeed, feedText } from '../kinds/feed.ts';
+import { flattenLists } from '@flotilla/base/parse-yaml';
+import { feedId, shortDigest, toFeed, feedText } from '../kinds/feed.ts';
 import { type HelmRelease, type HelmReleaseStatus, helmReleases, textMaxLength } from '../kinds/objects.ts';
 import { parseYaml } from '../kinds/yaml.ts';
 import {
@@ -30,6 +31,7 @@ import {
   withHelm,
 } from './helm.ts';
 import { digestLabel, guardRecords, labeledRecords, recordsOf, removeGuard } from './helm-records.ts';
+import { type ClaimOwner, findClaimOwners, refuseDeletion } from './owned-claims.ts';
 import type { DeployerContext, Driver } from './releases.ts';
 
 const pollMs = { ready: 15_000, failed: 15_000, waiting: 2000 };
@@ -176,7 +178,8 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
     async remove(release, signal) {
       const { isOurs } = await historyOf(child, release, signal);
       if (isOurs) {
-        await markKeptObjects(context, placeInChild(release), signal);
+        const [owner] = await markKeptObjects(context, placeInChild(release), signal);
+        if (owner) throw refuseDeletion(owner);
         await using(release, signal, (helm) => helm.run(['uninstall', nameOf(release), ...commonFlags(release.spec)]));
       }
       await removeGuard(child, guardOf(release), signal);
@@ -195,14 +198,24 @@ function withKeepPolicy(object: KubeObject): KubeObject {
  * Keeps the next run of Helm from deleting a release's claims and other kept objects. An uninstallation reads the
  * resource policy from the manifest in the release's record. An upgrade or a rollback reads it from the live object,
  * from which an earlier run may have removed it.
+ * @returns the release's objects that are kept because they own claims
  */
 export async function markKeptObjects(
   { child, clock }: Pick<DeployerContext, 'child' | 'clock'>,
   { namespace, name }: ObjectName,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<readonly ClaimOwner[]> {
+  const findType = typeFinder(child, clock);
   const kept = new Map<string, KubeObject>();
   const records = await child.resource(secrets).list({ namespace, labelSelector: `owner=helm,name=${name}`, signal });
+  if (records.items.length === 0) return [];
+  const all = await findClaimOwners({ child, findType }, undefined, signal);
+  const owners = new Map(all.map((owner) => [feedId(owner.feed), owner]));
+  // A chart's object may leave its namespace to the release.
+  const asOwner = (object: KubeObject): ClaimOwner | undefined =>
+    owners.get(feedId(toFeed(object))) ??
+    owners.get(feedId({ ...toFeed(object), namespace: object.metadata.namespace || namespace }));
+  const mustStay = (object: KubeObject): boolean => isKept(object) || asOwner(object) !== undefined;
   for (const record of records.items) {
     const encoded = record.data?.['release'];
     if (encoded === undefined) continue;
@@ -210,14 +223,14 @@ export async function markKeptObjects(
     const json = gunzipSync(Buffer.from(atob(encoded), 'base64'), { maxOutputLength: recordMaxBytes });
     const stored = parseExactJson(json.toString()) as HelmOutput;
     const objects = objectsIn(stored.manifest ?? '');
-    if (!objects.some(isKept)) continue;
-    for (const object of objects.filter(isKept)) kept.set(feedText(toFeed(object)), object);
-    const manifest = objects.map((object) => `---\n${stringifyExactJson(withKeepPolicy(object))}\n`).join('');
+    if (!objects.some(mustStay)) continue;
+    for (const object of objects.filter(mustStay)) kept.set(feedText(toFeed(object)), object);
+    const marked = objects.map((object) => (mustStay(object) ? applyMergePatch(object, keepPolicy) : object));
+    const manifest = marked.map((object) => `---\n${stringifyExactJson(object)}\n`).join('');
     const release = btoa(gzipSync(stringifyExactJson({ ...stored, manifest })).toString('base64'));
     if (manifest !== stored.manifest)
       await child.resource(secrets).update({ ...record, data: { ...record.data, release } }, { signal });
   }
-  const findType = typeFinder(child, clock);
   for (const object of kept.values()) {
     const [type, { metadata }] = [await findType(object), object];
     if (!type) continue;
@@ -228,6 +241,7 @@ export async function markKeptObjects(
         .patch(at, { type: 'application/merge-patch+json', body: keepPolicy }, { fieldManager, signal }),
     );
   }
+  return [...kept.values()].flatMap((object) => (isKept(object) ? [] : (asOwner(object) ?? [])));
 }
 
 interface DeployChartOptions {
@@ -289,7 +303,7 @@ async function deployChart(
   const { spec } = release;
   const isHelm3 = await isVersion3(helm);
   const chart = await helm.locate(spec, credentials);
-  const definitions = spec.replaceCRDs && !spec.skipCRDs ? objectsIn(await helm.run(['show', 'crds', ...chart])) : [];
+  const definitions = spec.replaceCRDs && !spec.skipCRDs ? objectsAmong(await helm.readDefinitions(chart)) : [];
   for (const definition of definitions)
     await applyOver(child.resource<KubeObject>(customResourceDefinitions), definition, undefined, {
       fieldManager,
@@ -350,13 +364,12 @@ function withoutPlaceholders(wanted: unknown, live: unknown): unknown {
   return Object.fromEntries(kept.map(([key, value]) => [key, withoutPlaceholders(value, live[key])]));
 }
 
-/**
- * Parses a rendered chart manifest into objects. Lists are flattened, and the null values that templates leave behind
- * are removed.
- */
-function objectsIn(manifest: string): readonly KubeObject[] {
-  return parseYaml(manifest)
-    .flatMap((document) => (isRecord(document) && document['kind'] === 'List' ? document['items'] : document))
+const objectsIn = (manifest: string): readonly KubeObject[] => objectsAmong(parseYaml(manifest));
+
+/** Returns the objects of a chart's documents. Lists are flattened, and the nulls that templates leave are removed. */
+function objectsAmong(documents: readonly unknown[]): readonly KubeObject[] {
+  return documents
+    .flatMap(flattenLists)
     .filter((object) => isRecord(object) && isRecord(object['metadata']) && object['metadata']['name'])
     .map((object) => applyMergePatch({}, object) as KubeObject);
 }

@@ -2,7 +2,7 @@
  * This file runs Helm (3.13 or later) in a private temporary directory that holds its credentials. Passwords are never
  * passed as command-line arguments.
  */
-import { mkdtemp, writeFile } from 'node:fs/promises';
+import { mkdtemp, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   OperatingError,
@@ -13,7 +13,10 @@ import {
   stringifyExactJson,
 } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
+import { parseYamlStream } from '@flotilla/base/parse-yaml';
+import { readTextFile } from '@flotilla/base/text-file';
 import type { ChartSpec } from '../kinds/objects.ts';
+import { parseYaml } from '../kinds/yaml.ts';
 
 export interface HelmAccess {
   /** Returns a kubeconfig for the child cluster. */
@@ -37,7 +40,19 @@ export interface Helm {
    * Logs in to the chart's repository if there are credentials, and returns the Helm arguments that identify the chart.
    */
   locate(spec: ChartSpec, credentials: Credentials | undefined): Promise<readonly string[]>;
+  /**
+   * Returns the documents in the `crds` folders of a chart and its subcharts.
+   * @param chart the result of `locate`
+   */
+  readDefinitions(chart: readonly string[]): Promise<readonly unknown[]>;
 }
+
+/** Returns the key under which Helm looks for a registry's credentials. */
+const loginKey = (host: string): string =>
+  /^(?:index[.]|registry-1[.])?docker[.]io$/i.test(host) ? 'https://index.docker.io/v1/' : host;
+
+const definitionFile = /^[^/]+(?:\/charts\/[^/]+)*\/crds\/.+[.](?:ya?ml|json)$/i;
+const packedSubchart = /^[^/]+(?:\/charts\/[^/]+)+[.]tgz$/;
 
 export async function withHelm<T>(
   { kubeconfig, helm = 'helm' }: HelmAccess,
@@ -78,7 +93,7 @@ export async function withHelm<T>(
     const flags = [`--version=${version}`, `--plain-http=${plainHTTP}`];
     if (repo.startsWith('oci:')) {
       const auth = credentials && Buffer.from(`${credentials.username}:${credentials.password}`).toString('base64');
-      if (auth) await save(files.HELM_REGISTRY_CONFIG, { auths: { [new URL(repo).host]: { auth } } });
+      if (auth) await save(files.HELM_REGISTRY_CONFIG, { auths: { [loginKey(new URL(repo).host)]: { auth } } });
       return [`${repo.replace(/\/$/, '')}/${chart}`, ...flags];
     }
     if (!credentials) return [chart, `--repo=${repo}`, ...flags];
@@ -89,9 +104,24 @@ export async function withHelm<T>(
     return [`source/${chart}`, ...flags];
   };
 
+  // The files are read one by one, because `helm show crds` of Helm 3 joins them without a separator.
+  const readDefinitions: Helm['readDefinitions'] = async (chart) => {
+    const directory = await mkdtemp(join(cwd, '.chart-'));
+    await run(['pull', ...chart, '--untar', `--untardir=${directory}`]);
+    const documents: unknown[] = [];
+    for (const name of (await readdir(directory, { recursive: true })).toSorted()) {
+      const file = join(directory, name);
+      if (definitionFile.test(name)) documents.push(...parseYaml(readTextFile(file)));
+      // `helm package` unpacks subcharts. For one that is still packed, joined files fail as repeated keys.
+      else if (packedSubchart.test(name))
+        documents.push(...parseYamlStream(await run(['show', 'crds', file])).map(({ value }) => value));
+    }
+    return documents;
+  };
+
   try {
     await save(files.KUBECONFIG, await kubeconfig());
-    return await use({ run, locate });
+    return await use({ run, locate, readDefinitions });
   } finally {
     await removeOwnTree(cwd);
   }

@@ -1,43 +1,66 @@
 /** This file keeps the deployer from deleting PersistentVolumeClaims indirectly, through garbage collection. */
 import { type KubeObject, persistentVolumeClaims } from '@flotilla/api';
 import { type ApiClient, type ObjectName, type ResourceType, keyOf, unlessNotFound } from '@flotilla/api-client';
-import { feedText, toFeed } from '../kinds/feed.ts';
+import { type Feed, feedText, toFeed } from '../kinds/feed.ts';
 import type { TypeFinder } from './child-objects.ts';
 
 /** The number of owners of one kind and namespace that a check gets one by one. It lists them if it needs more. */
 const maxSingleReads = 8;
 
+interface Context {
+  readonly child: ApiClient;
+  readonly findType: TypeFinder;
+}
+
+/** An object whose deletion would also delete a claim. */
+export interface ClaimOwner {
+  readonly uid: string;
+  readonly feed: Feed;
+  readonly claim: string;
+}
+
 /**
- * Checks that an object can be deleted without its claims. The check follows owner references through any number of
- * objects, but not through pods, because the claim of an ephemeral volume is meant to end with its pod.
+ * Returns the objects that own the claims of a namespace, or of all namespaces. It follows owner references through any
+ * number of objects, but not through pods, because the claim of an ephemeral volume is meant to end with its pod.
+ */
+export async function findClaimOwners(
+  { child, findType }: Context,
+  namespace: string | undefined,
+  signal: AbortSignal,
+): Promise<readonly ClaimOwner[]> {
+  const readOwner = createOwnerReader(child, signal);
+  const owners = new Map<string, ClaimOwner>();
+  const visit = async ({ metadata }: KubeObject, claim: string): Promise<void> => {
+    for (const { apiVersion, kind, name, uid } of metadata.ownerReferences ?? []) {
+      if ((apiVersion === 'v1' && kind === 'Pod') || owners.has(uid)) continue;
+      const type = await findType({ apiVersion, kind });
+      const at = { name, namespace: type?.namespaced === false ? undefined : metadata.namespace };
+      owners.set(uid, { uid, feed: toFeed({ apiVersion, kind, metadata: at }), claim });
+      const owner = type && (await readOwner(type, at));
+      if (owner) await visit(owner, claim);
+    }
+  };
+  for (const claim of (await child.resource(persistentVolumeClaims).list({ namespace, signal })).items)
+    await visit(claim, keyOf(claim));
+  return [...owners.values()];
+}
+
+/**
+ * Checks that an object can be deleted without its claims.
  * @throws Error if the object owns a claim
  */
 export async function rejectOwnerOfClaims(
-  { child, findType }: { readonly child: ApiClient; readonly findType: TypeFinder },
-  object: KubeObject,
+  context: Context,
+  { metadata }: KubeObject,
   signal: AbortSignal,
 ): Promise<void> {
-  const readOwner = createOwnerReader(child, signal);
-  const visited = new Set<string>();
-  const isDependent = async ({ metadata }: KubeObject): Promise<boolean> => {
-    for (const { apiVersion, kind, name, uid } of metadata.ownerReferences ?? []) {
-      if ((apiVersion === 'v1' && kind === 'Pod') || visited.has(uid)) continue;
-      if (uid === object.metadata.uid) return true;
-      visited.add(uid);
-      const type = await findType({ apiVersion, kind });
-      if (!type) continue;
-      const at = { name, namespace: type.namespaced ? metadata.namespace : undefined };
-      const owner = await readOwner(type, at);
-      if (owner && (await isDependent(owner))) return true;
-    }
-    return false;
-  };
-  const { items } = await child.resource(persistentVolumeClaims).list({ namespace: object.metadata.namespace, signal });
-  for (const claim of items) {
-    if (!(await isDependent(claim))) continue;
-    const problem = `deleting ${feedText(toFeed(object))} would also delete the PersistentVolumeClaim ${keyOf(claim)}`;
-    throw new Error(`${problem}: save its data, and delete the ${object.kind} in the child cluster yourself`);
-  }
+  const owner = (await findClaimOwners(context, metadata.namespace, signal)).find(({ uid }) => uid === metadata.uid);
+  if (owner) throw refuseDeletion(owner);
+}
+
+export function refuseDeletion({ feed, claim }: ClaimOwner): Error {
+  const problem = `deleting ${feedText(feed)} would also delete the PersistentVolumeClaim ${claim}`;
+  return new Error(`${problem}: save its data, and delete the ${feed.kind} in the child cluster yourself`);
 }
 
 /** Returns a function that reads owners for one check. A later check needs its own, because owners can change. */

@@ -44,6 +44,7 @@ function createHelm() {
     echo "$*\${input:+ < $input}" >> "$here/calls"
     [ "$1" = env ] && exec env
     [ -f "$here/$1.error" ] && { cat "$here/$1.error" >&2; exit 1; }
+    if [ "$1" = pull ]; then for last; do :; done; mkdir -p "\${last#*=}/nginx/crds"; exec cp "$here/pull" "\${last#*=}/nginx/crds/a.json"; fi
     [ ! -f "$here/$1" ] || exec cat "$here/$1"`;
   writeFileSync(path, script, { mode: 0o755 });
   let takenCount = 0;
@@ -107,6 +108,12 @@ t.test(
       t.strictSame(JSON.parse(readFileSync(HELM_REGISTRY_CONFIG, 'utf8')), {
         auths: { 'registry.example:5000': { auth: 'bWU6cHc=' } },
       });
+      for (const host of ['docker.io', 'registry-1.docker.io']) {
+        await helm.locate({ ...chart, repo: `oci://${host}/me` }, { username: 'me', password: 'pw' });
+        t.strictSame(JSON.parse(readFileSync(HELM_REGISTRY_CONFIG, 'utf8')), {
+          auths: { 'https://index.docker.io/v1/': { auth: 'bWU6cHc=' } },
+        });
+      }
       return HOME;
     });
     t.strictSame([existsSync(home), takeCalls()], [false, ['env']]);
@@ -297,13 +304,16 @@ t.test(
       metadata: { namespace: childNamespace, name: 'login' },
       stringData: { username: 'me', password: 'pw' },
     });
-    helm.answer('show', JSON.stringify(widgetDefinition));
+    helm.answer('pull', JSON.stringify(widgetDefinition));
     t.equal((await deploy({ replaceCRDs: true, skipCRDs: true })).calls.length, 2);
     const { calls } = await deploy({ replaceCRDs: true, chartPullSecret: { name: 'login' } });
-    t.strictSame(calls.slice(1, 3), [
-      'repo add source https://charts.example --username=me --password-stdin < pw',
-      'show crds source/nginx --version= --plain-http=false',
-    ]);
+    t.strictSame(
+      calls.slice(1, 3).map((call) => call.replace(/ --untardir=.*/, '')),
+      [
+        'repo add source https://charts.example --username=me --password-stdin < pw',
+        'pull source/nginx --version= --plain-http=false --untar',
+      ],
+    );
     t.equal(
       (await get(customResourceDefinitions, widgetDefinition.metadata))?.metadata.managedFields?.[0]?.manager,
       'helm',
