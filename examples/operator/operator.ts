@@ -16,7 +16,6 @@ export function runOperator(provider: Provider, options: Partial<ControllerOptio
     filter: generationChanged,
     owns: [{ kind: secrets, labelSelector: 'managed-by=buckets' }],
     finalizer: 'example.com/bucket',
-    endsTermOnExpiry: true,
 
     async reconcile(bucket, { client, signal }) {
       const { namespace, name, uid } = bucket.metadata;

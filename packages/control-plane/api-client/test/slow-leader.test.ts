@@ -22,7 +22,7 @@ function setUp(t: Test) {
     await Promise.all(candidates.map(({ running }) => running));
   });
   const start = async (identity: string, options: Partial<LeaderElectorOptions> = {}): Promise<Candidate> => {
-    const candidate = startCandidate(clock, { client: server.client(), identity, ...options });
+    const candidate = startCandidate(clock, { client: server.client(), identity, endsTermOnExpiry: false, ...options });
     candidates.push(candidate);
     await clock.advance(10);
     return candidate;
@@ -137,6 +137,20 @@ t.test(
     await t.rejects(held, fenced);
   },
 );
+
+t.test("by default, a cut-off leader's signal ends a sixth of the TTL before its lease can expire", async (t) => {
+  const { clock, server, start } = setUp(t);
+  const client = server.client();
+  const keepAlive: typeof server.elections.keepAlive = async function* (_lease, _ticks, { signal }) {
+    yield* await sleep(clock, Infinity, signal).then(() => []);
+  };
+  const silent = { ...client, transport: { ...client.transport, elections: { ...server.elections, keepAlive } } };
+  const a = await start('a', { client: silent, ttlSeconds: 12, endsTermOnExpiry: undefined });
+  await clock.advance(9900);
+  t.equal(a.terms[0]?.signal.aborted, false);
+  await clock.advance(200);
+  t.equal(a.terms[0]?.signal.aborted, true);
+});
 
 t.test("with endsTermOnExpiry, the elector ends the leader's term as soon as its lease expires", async (t) => {
   const { clock, server, start } = setUp(t);

@@ -110,6 +110,7 @@ export async function startControllers(options: ControllersOptions): Promise<Run
     identity,
     ttlSeconds,
     replication: leaderElection.replication,
+    endsTermOnExpiry: false,
     clock,
     randomness,
     logger,

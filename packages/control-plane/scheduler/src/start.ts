@@ -126,6 +126,7 @@ export async function startScheduler(options: StartSchedulerOptions): Promise<Ru
     identity,
     ttlSeconds: leaseTtlSeconds,
     replication: options.replication,
+    endsTermOnExpiry: false,
     clock,
     randomness,
     logger,

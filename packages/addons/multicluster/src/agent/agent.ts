@@ -106,9 +106,16 @@ export function startAgent(options: AgentOptions): Running {
     try {
       if (!membership) return await sleep(clock, Infinity, signal);
       const onStartedLeading = (term: { signal: AbortSignal }) => work(current() ?? membership, term.signal);
-      await createLeaderElector({ ...election, client, identity, replication, onStartedLeading, clock, logger }).run(
-        signal,
-      );
+      await createLeaderElector({
+        ...election,
+        client,
+        identity,
+        replication,
+        endsTermOnExpiry: false,
+        onStartedLeading,
+        clock,
+        logger,
+      }).run(signal);
     } catch (error) {
       // The error is logged and not rethrown, because the agent shares a process with the child's control plane, and
       // nothing that a parent sends may crash that process.

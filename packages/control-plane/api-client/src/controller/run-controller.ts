@@ -171,14 +171,14 @@ async function runReplica<T extends KubeObject>(
 /**
  * Starts a controller as a component of a larger process. The controller installs no signal handlers and serves no
  * health or metrics endpoints, because the process does that. It never looks for credentials, so components don't bundle
- * the code that runs exec plugins.
+ * the code that runs exec plugins. A component acts only through fenced writes, so it may resume an expired term.
  */
 export function startController(
   options: Omit<ControllerOptions, 'signal' | 'endpoints'> & SetupOptions & { readonly client: ApiClient },
 ): Running {
   const group = createTaskGroup();
   group.run(`controller ${options.name}`, (signal) =>
-    runReplica({ ...options, endpoints: false, signal }, options.client),
+    runReplica({ endsTermOnExpiry: false, ...options, endpoints: false, signal }, options.client),
   );
   return { stopped: group.stopped, close: () => group.close() };
 }

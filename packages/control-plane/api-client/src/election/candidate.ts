@@ -68,9 +68,9 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
    * because such a candidate may depend on the exact TTL, for example if it holds an IP address.
    */
   const chooseLease = () =>
-    replication && !replication.isSoleReplica() && options.endsTermOnExpiry !== true
+    replication && !replication.isSoleReplica() && !options.endsTermOnExpiry
       ? { ttlSeconds: stretch.ttlSeconds(), usualSeconds: ttlSeconds, onLost: stretch.note }
-      : { ttlSeconds: leaseSecondsFor(options) };
+      : { ttlSeconds: leaseSecondsFor(options), endsEarly: options.endsTermOnExpiry };
 
   const retrying: FencedCandidate['retrying'] = async (call, signal) => {
     const pauses = createPauses();

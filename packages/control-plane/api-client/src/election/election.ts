@@ -61,7 +61,7 @@ export interface ElectionOptions {
   /** The lease TTL: how long after a leader's crash another candidate can take over. */
   readonly ttlSeconds: number;
   readonly replication?: Replication | undefined;
-  readonly endsTermOnExpiry?: boolean | undefined;
+  readonly endsTermOnExpiry: boolean;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger;

@@ -50,7 +50,7 @@ const rivalPollMs = 500;
 const rivalLed = 'another candidate has led';
 
 export function keepLeadership(first: Tenure, context: LeadershipContext): Leadership {
-  const { name, identity, endsTermOnExpiry = false, stopped, clock, logger } = context;
+  const { name, identity, endsTermOnExpiry, stopped, clock, logger } = context;
   const termFence = createTermFence(name, first.victory.fence, clock);
   const released = new AbortController();
   let tenure = first;

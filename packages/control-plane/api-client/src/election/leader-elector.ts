@@ -2,8 +2,10 @@
  * The leader elector, which runs a function (the work) only while this process is the leader.
  *
  * A term begins when an election is won. It ends when the leadership is lost, the work returns, or the elector is
- * stopped. An expired lease ends a fenced term only if the leader can't win again before another candidate does
- * (`fenced-leadership.ts`). When a term ends, the elector aborts the term's signal and waits for the work to return.
+ * stopped. Without `endsTermOnExpiry`, an expired lease ends a fenced term only if the leader can't win again before
+ * another candidate does (`fenced-leadership.ts`).
+ *
+ * When a term ends, the elector aborts the term's signal and waits for the work to return.
  * Only then does it release the leadership and begin the next campaign. All writes of a term must use the term's
  * client, which carries the fence.
  *
@@ -70,9 +72,9 @@ export interface LeaderElectorOptions {
    */
   readonly replication?: Replication | undefined;
   /**
-   * Ends the term as soon as its lease expires. Set this if the leader's work has side effects that fencing does not
-   * protect. Default: the work continues, with its writes paused, for at most one more lease duration while the leader
-   * campaigns again.
+   * Ends the term shortly before its lease expires, so that its signal is aborted before another candidate can lead.
+   * With false, the work continues, with its writes paused, for at most one more lease duration while the leader
+   * campaigns again. That is safe only if all its effects are fenced. Default: true.
    */
   readonly endsTermOnExpiry?: boolean | undefined;
   /**
@@ -98,8 +100,8 @@ type Ending = { readonly reason: string } | { readonly failure: unknown };
 export function createLeaderElector(options: LeaderElectorOptions): LeaderElector {
   const { clock = systemClock, randomness = systemRandomness, client, name, identity } = options;
   const logger = loggerOver(options.logger ?? silentLogger);
-  const { leaseNamespace = defaultLeaseNamespace } = options;
-  const electionOptions: ElectionOptions = { ...options, leaseNamespace, clock, randomness, logger };
+  const { leaseNamespace = defaultLeaseNamespace, endsTermOnExpiry = true } = options;
+  const electionOptions: ElectionOptions = { ...options, leaseNamespace, endsTermOnExpiry, clock, randomness, logger };
   let { elections } = client.transport;
   if (elections && leaseNamespace !== defaultLeaseNamespace)
     elections = namespacedElections(elections, leaseNamespace, logger);

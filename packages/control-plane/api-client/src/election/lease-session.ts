@@ -54,6 +54,8 @@ export interface LeaseSessionOptions {
    * `ttlSeconds`.
    */
   readonly usualSeconds?: number;
+  /** Counts the lease as lost a sixth of its TTL early, which gives the holder's work time to stop. */
+  readonly endsEarly?: boolean;
   /** Called when the lease is lost. */
   readonly onLost?: (ending: LeaseEnding) => void;
   readonly clock: Clock;
@@ -77,6 +79,7 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
   const grantedMs = clock.monotonicMs();
   const { lease, ttlSeconds } = await elections.grant(options.ttlSeconds, { signal: options.signal });
   const ttlMs = ttlSeconds * 1000;
+  const trustedMs = options.endsEarly ? (ttlMs * 5) / 6 : ttlMs;
   const lost = new AbortController();
   const stop = new AbortController();
 
@@ -100,11 +103,11 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
   const ageMs = (): number => clock.monotonicMs() - renewedMs;
   const expireIn = (leftMs: number): Timer => clock.after(Math.max(0, leftMs), checkExpiry);
   const checkExpiry = (): void => {
-    const leftMs = ttlMs - (backup?.ageMs() ?? ttlMs);
+    const leftMs = trustedMs - (backup?.ageMs() ?? ttlMs);
     if (leftMs > 0) expiry = expireIn(leftMs);
     else lose('no keep-alive response within the TTL');
   };
-  let expiry = expireIn(ttlMs - ageMs());
+  let expiry = expireIn(trustedMs - ageMs());
 
   const keepAliveOnce = async (): Promise<void> => {
     const sentMs: number[] = [];
@@ -118,7 +121,7 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
       if (options.ttlSeconds > usualSeconds && isCalm())
         return lose('the cluster is fast enough for a short lease again', 'fast again');
       backup?.renewed(ageMs());
-      expiry = expireIn(ttlMs - ageMs());
+      expiry = expireIn(trustedMs - ageMs());
     }
   };
   const keepAlive = async (): Promise<void> => {
