@@ -33,14 +33,10 @@ export async function createInitialObjects(
   tell: Tell,
 ): Promise<void> {
   if (!file) return;
-  const rejections: string[] = [];
-  await applyTo(cluster, readManifests(file), {
-    tell,
-    onlyCreates: true,
-    onRejected: ({ kind, name }, error) => void rejections.push(`${kind} ${name}: ${errorMessageOf(error)}`),
+  await applyTo(cluster, readManifests(file), { tell, onlyCreates: true }).catch((cause: unknown) => {
+    const rejections = errorMessageOf(cause).replaceAll('\n', '; ');
+    throw new OperatingError('NOT_READY', `initial objects in ${file} were rejected: ${rejections}`, { cause });
   });
-  if (rejections.length === 0) return;
-  throw new OperatingError('NOT_READY', `initial objects in ${file} were rejected: ${rejections.join('; ')}`);
 }
 
 /**

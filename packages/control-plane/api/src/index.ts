@@ -389,7 +389,18 @@ export type { ServedPart } from './write/served-part.ts';
 export { applyConfiguration, managersOfWrite, trackUpdate } from './apply/managed-fields.ts';
 export { withFields } from './apply/unowned.ts';
 export { withCreator } from './apply/managed-fields.ts';
-export { storedIfUnchanged } from './apply/managers.ts';
+export { parseManagedFields, storedIfUnchanged, withManagers } from './apply/managers.ts';
+export { lastAppliedAnnotation } from './apply/last-applied.ts';
+export {
+  type FieldSet,
+  emptySet,
+  fieldsOutside,
+  intersectFieldSets,
+  isEmptySet,
+  setOfPaths,
+  subtractFieldSet,
+  unionOfAll,
+} from './apply/field-set.ts';
 export type { Configuration, TrackedWrite } from './apply/managed-fields.ts';
 export type { Manager, Writer } from './apply/managers.ts';
 export {

@@ -6,12 +6,12 @@ import { type Readiness, assessCustomReadiness, assessReadiness } from '@flotill
 import { OperatingError, isRecord, stringifyExactJson } from '@flotilla/base';
 import {
   type Fields,
+  applyLikeKubectl,
   discoverResources,
   findResource,
   inApplyOrder,
   recordsInList,
   resourcePath,
-  serverSideApply,
   stringOrEmpty,
 } from '@flotilla/cluster/kube';
 import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
@@ -45,7 +45,7 @@ function readAll(manifest: string | object): readonly Manifest[] {
 
 async function applyOne(connection: KubeConnection, manifest: Manifest, namespace: string): Promise<void> {
   const resources = await discoverResources(connection);
-  await serverSideApply(connection, manifest, { resources, namespace, fieldManager: 'flotilla-test' });
+  await applyLikeKubectl(connection, manifest, { resources, namespace });
   if (manifest.kind === 'CustomResourceDefinition') await untilServed(connection, manifest.object);
 }
 

@@ -4,4 +4,5 @@
  */
 export { type ApiResource, discoverResources, findKind, findResource, resourcePath } from './discovery.ts';
 export { type JsonObject as Fields, recordsInList, stringOrEmpty } from '@flotilla/base';
-export { inApplyOrder, serverSideApply } from './server-side-apply.ts';
+export { inApplyOrder } from './server-side-apply.ts';
+export { applyLikeKubectl } from './apply-like-kubectl.ts';

@@ -26,16 +26,17 @@ export interface ApplyOptions {
 
 /**
  * Applies one manifest with server-side apply, forcing ownership of fields that conflict with other field managers.
+ * @returns the stored object
  * @throws OperatingError with the server's message if the request is rejected
  */
 export async function serverSideApply(
   connection: KubeConnection,
   manifest: Manifest,
   options: ApplyOptions,
-): Promise<void> {
+): Promise<unknown> {
   const { apiVersion, kind, name, namespace = options.namespace, object } = manifest;
   const at = resourcePath(findKind(options.resources, apiVersion, kind), { name, namespace });
   const path = `${at}?fieldManager=${options.fieldManager}&force=true&fieldValidation=Strict`;
   const body = { type: 'application/apply-patch+yaml', value: object };
-  bodyOrThrow(await connection.send({ method: 'PATCH', path, body }));
+  return bodyOrThrow(await connection.send({ method: 'PATCH', path, body }));
 }

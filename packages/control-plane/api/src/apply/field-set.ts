@@ -38,6 +38,15 @@ export function buildFieldSet(member: boolean, children: Iterable<readonly [stri
   return member ? memberAlone : emptySet;
 }
 
+/** Returns the set of the given fields. A path is a list of field names. */
+export function setOfPaths(paths: readonly (readonly string[])[]): FieldSet {
+  return paths.reduce((all, path) => unionFieldSets(all, setOfPath(path)), emptySet);
+}
+
+function setOfPath([first, ...rest]: readonly string[]): FieldSet {
+  return first === undefined ? memberAlone : buildFieldSet(false, [[`f:${first}`, setOfPath(rest)]]);
+}
+
 export function unionFieldSets(a: FieldSet, b: FieldSet): FieldSet {
   if (a === b || isEmptySet(b)) return a;
   if (isEmptySet(a)) return b;

@@ -14,7 +14,7 @@ import { type FieldSet, subtractFieldSet, emptySet } from './field-set.ts';
 import { setOfValue } from './set-of-value.ts';
 import { rootPlace } from './shape.ts';
 
-const annotation = 'kubectl.kubernetes.io/last-applied-configuration';
+export const lastAppliedAnnotation = 'kubectl.kubernetes.io/last-applied-configuration';
 /** The name of kubectl's field manager, which is the only manager that takes over the fields of client-side apply. */
 export const kubectl = 'kubectl';
 
@@ -29,7 +29,7 @@ function parsed(text: string): unknown {
 
 /** Returns the fields that the last client-side apply set and that have not been changed since. */
 export function lastAppliedFields(kind: Kind, live: KubeObject): FieldSet {
-  const text = live.metadata.annotations?.[annotation];
+  const text = live.metadata.annotations?.[lastAppliedAnnotation];
   const applied = text === undefined ? undefined : parsed(text);
   if (!isRecord(applied)) return emptySet;
   const place = rootPlace(kind);
@@ -43,10 +43,10 @@ export function lastAppliedFields(kind: Kind, live: KubeObject): FieldSet {
  */
 export function withLastApplied(object: KubeObject, fields: unknown): KubeObject {
   const { annotations } = object.metadata;
-  if (annotations?.[annotation] === undefined || !isRecord(fields)) return object;
+  if (annotations?.[lastAppliedAnnotation] === undefined || !isRecord(fields)) return object;
   const { metadata } = fields as { readonly metadata?: KubeObject['metadata'] };
-  const { [annotation]: _, ...others } = metadata?.annotations ?? {};
+  const { [lastAppliedAnnotation]: _, ...others } = metadata?.annotations ?? {};
   const bare = metadata?.annotations ? { ...fields, metadata: { ...metadata, annotations: others } } : fields;
-  const renewed = { ...annotations, [annotation]: `${goJson(inOrder(bare))}\n` };
+  const renewed = { ...annotations, [lastAppliedAnnotation]: `${goJson(inOrder(bare))}\n` };
   return { ...object, metadata: { ...object.metadata, annotations: renewed } };
 }

@@ -18,15 +18,14 @@ import { type Steps, atOnce } from '../steps.ts';
 import { type Comparison, compareFieldByField, isSame } from './compare.ts';
 import {
   type FieldSet,
-  buildFieldSet,
   countMembers,
+  setOfPaths,
   subtractFieldSet,
   emptySet,
   fieldSetMembers,
   fieldsOutside,
   intersectFieldSets,
   isEmptySet,
-  memberAlone,
   pathText,
   unionFieldSets,
 } from './field-set.ts';
@@ -61,14 +60,6 @@ const unmanaged = setOfPaths([
   ['metadata', 'managedFields'],
   ['metadata', 'resourceVersion'],
 ]);
-
-function setOfPaths(paths: readonly (readonly string[])[]): FieldSet {
-  return paths.reduce((all, path) => unionFieldSets(all, setOfPath(path)), emptySet);
-}
-
-function setOfPath([first, ...rest]: readonly string[]): FieldSet {
-  return first === undefined ? memberAlone : buildFieldSet(false, [[`f:${first}`, setOfPath(rest)]]);
-}
 
 function bare(object: KubeObject): KubeObject {
   const { managedFields: _, ...metadata } = object.metadata;
