@@ -148,6 +148,7 @@ export {
   createTaskGroup,
   systemClock,
   systemRandomness,
+  stringifyExactJson,
 } from '@flotilla/base';
 export type { QueueObserver } from '@flotilla/base/metrics';
 export type {

@@ -1,15 +1,16 @@
 /** Tests that API clients and controllers keep 64-bit integers exact, against a real API server. */
-import { controllerRevisions, pods, replicaSets, statefulSets } from '@flotilla/api';
+import { controllerRevisions, nodes, pods, replicaSets, statefulSets } from '@flotilla/api';
 import { createApiClient } from '@flotilla/api-client';
 import { stringifyExactJson } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import { startControllers } from '@flotilla/controllers';
+import { startScheduler } from '@flotilla/scheduler';
 import t, { type Test } from 'tap';
 import { startTestApiServer, tokens } from './api-server.ts';
 
 const server = await startTestApiServer();
 const access = { server: server.url, tls: { ca: server.authority, serverName: 'localhost' }, token: tokens.admin };
-const exact = createApiClient({ ...access, transport: 'grpc', largeIntegers: 'bigint' });
+const exact = createApiClient({ ...access, transport: 'grpc' });
 t.teardown(() => (exact.close(), server.stop()));
 
 const max = 2n ** 63n - 1n;
@@ -20,28 +21,18 @@ const revisionOf = (name: string, data: unknown) =>
 
 for (const transport of ['grpc', 'rest'] as const) {
   t.test(
-    `over ${transport}, a program reads numbers, and its writes keep the integers that it leaves alone`,
+    `over ${transport}, a program reads bigints and writes them back exactly, and can't send a rounded number`,
     async (t) => {
       const resource = server.client(transport).resource(controllerRevisions);
       const data = { id: odd, twins: [max, max - 1n] };
       await resource.create(revisionOf(transport, data));
       const read = structuredClone(await resource.get(at(transport)));
-      t.strictSame(read.data, { id: 2 ** 53, twins: [2 ** 63, 2 ** 63] });
-      // These writes are batched together over gRPC.
-      await Promise.all([
-        resource.update({ ...read, revision: 2 }),
-        t.rejects(resource.update({ ...read, metadata: at(transport), data: { twins: [2 ** 63] } }), {
-          code: 'API_ROUNDED_INTEGER',
-        }),
-      ]);
-      await resource.patch(at(transport), {
-        type: 'application/merge-patch+json',
-        body: { data: read.data, revision: 3 },
-      });
-      const stored = await exact.resource(controllerRevisions).get(at(transport));
-      t.strictSame([stored.revision, stored.data], [3, data]);
-      await t.rejects(resource.update(read), { status: { reason: 'Conflict' } });
-      await t.rejects(resource.create(revisionOf('copy', read.data)), {
+      t.strictSame(read.data, data);
+      t.strictSame((await resource.list({ fieldSelector: `metadata.name=${transport}` })).items[0]?.data, data);
+      t.hasStrict(await resource.update({ ...read, revision: 2 }), { revision: 2, data });
+      t.strictSame((await resource.create(revisionOf(`${transport}-copy`, read.data))).data, data);
+      await t.rejects(resource.create(revisionOf('rounded', { id: Number(odd) })), {
+        code: 'API_ROUNDED_INTEGER',
         message: /"id" is beyond 2\^53.*as an int64/u,
       });
     },
@@ -116,4 +107,29 @@ t.test('a StatefulSet rolls out and back after the largest revision', async (t) 
   t.not(await rollTo('two'), first);
   t.equal(await rollTo('one'), first);
   t.equal((await history()).at(-1)?.revision, max);
+});
+
+t.test('the scheduler binds a pod whose toleration and deadlines are beyond 2^53', async (t) => {
+  const resources = { cpu: '1', memory: '1Gi', pods: '10' };
+  const node = await exact.resource(nodes).create({ apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' } });
+  await exact.resource(nodes).updateStatus({ ...node, status: { allocatable: resources, capacity: resources } });
+  await runControllers(t, ['serviceaccount']);
+  const scheduler = await startScheduler({ client: exact, identity: 'only' });
+  t.teardown(() => scheduler.close());
+  const seconds = max as unknown as number;
+  const spread = {
+    maxSkew: 1,
+    topologyKey: 'zone',
+    whenUnsatisfiable: 'ScheduleAnyway',
+    nodeTaintsPolicy: 'Honor',
+  } as const;
+  const spec = {
+    containers: [{ name: 'main', image: 'main' }],
+    terminationGracePeriodSeconds: seconds,
+    tolerations: [{ operator: 'Exists' }, { operator: 'Exists', effect: 'NoExecute', tolerationSeconds: seconds }],
+    topologySpreadConstraints: [spread],
+  } as const;
+  await exact.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata: at('patient'), spec });
+  await until('the pod is bound', async () => (await exact.resource(pods).get(at('patient'))).spec.nodeName);
+  t.equal((await exact.resource(pods).get(at('patient'))).spec.nodeName, 'n1');
 });

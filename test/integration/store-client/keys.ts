@@ -12,6 +12,11 @@ export async function testKeys(t: Test, store: Members): Promise<void> {
     await client.put('é/empty', '');
     t.strictSame(await client.text('é').bytes('/').get('b'), Buffer.of(0, 255));
     t.strictSame([await client.get('é/empty'), await client.get('é/none')], ['', undefined]);
+    const ids = '"signed":-1234567890123456789,"unsigned":18446744073709551615';
+    await client.put('ids', `{${ids},"n":1}`);
+    await client.json<{ n: number }>().update('ids', (value) => ({ ...value, n: 2 }));
+    t.equal(await client.get('ids'), `{${ids},"n":2}`, 'an update keeps the integers that it does not touch');
+    await client.delete('ids');
     await t.rejects(client.json().get('é/b'), { code: 'ETCD_INVALID_VALUE', message: /é\/b/ });
     const invalid = { code: 'ETCD_INVALID_ARGUMENT' };
     await t.rejects(client.put('é/b', 5 as never), invalid);

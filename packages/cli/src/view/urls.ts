@@ -5,7 +5,7 @@
 import { type Ingress, type KubeObject, type Service, ingresses, services } from '@flotilla/api';
 import { type ApiClient, type Informer, createInformer, keyOf } from '@flotilla/api-client';
 import { ingressUrls, serviceProblem, serviceUrls } from '@flotilla/api/urls';
-import { type Clock, type TaskGroup, isInRanges, sleep } from '@flotilla/base';
+import { type Clock, type TaskGroup, isInRanges, sleep, stringifyExactJson } from '@flotilla/base';
 
 export interface FollowUrlsOptions {
   readonly api: ApiClient;
@@ -38,7 +38,7 @@ export async function followUrls(
   { api, range, clock, print }: FollowUrlsOptions,
 ): Promise<() => readonly string[]> {
   const isOutdated = ({ status }: Service | Ingress): boolean =>
-    (JSON.stringify(status ?? {}).match(/\b127(\.\d+){3}/gu) ?? []).some(
+    (stringifyExactJson(status ?? {}).match(/\b127(\.\d+){3}/gu) ?? []).some(
       (ip) => !isInRanges(ip, [range, '127.0.0.0/24']),
     );
   const follow = <T extends Service | Ingress>(informer: Informer<T>, describe: (object: T) => string | undefined) => {

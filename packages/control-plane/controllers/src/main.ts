@@ -47,7 +47,6 @@ export const createControllersDaemon = (host: ControllersHost = {}): Daemon<type
       fieldManager: 'kube-controller-manager',
       campaigns: true,
       spreadsWrites: true,
-      largeIntegers: 'bigint',
       metrics,
     } as const;
     const rootCa = await readFlag(flags, 'root-ca-file');

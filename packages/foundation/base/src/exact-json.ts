@@ -19,8 +19,8 @@ export function isJsonNumber(value: unknown): value is number | bigint {
 
 /** The number of digits of 2^53. */
 const minDigits = 16;
-const longInteger = /(?<=(?:^|[\s:,[])-?)\d{16,19}(?![^\s,\]}])/y;
-const stringOrLongInteger = /"[^"\\]*(?:\\.[^"\\]*)*"|(?<![\d.eE+-])-?\d{16,19}(?![\d.eE])/g;
+const longInteger = /(?<=(?:^|[\s:,[])-?)\d{16,}(?![^\s,\]}])/y;
+const stringOrLongInteger = /"[^"\\]*(?:\\.[^"\\]*)*"|(?<![\d.eE+-])-?\d{16,}(?![\d.eE])/g;
 
 function isDigitAt(text: string, index: number): boolean {
   const code = text.charCodeAt(index);
@@ -47,6 +47,16 @@ type Container = Record<string | number, unknown>;
 
 /** Like `JSON.parse`, but returns large integers as bigints. */
 export function parseExactJson(text: string): unknown {
+  // The length is checked first, because a client could send millions of digits.
+  return parseIntegersWith(text, (digits) => (digits.length > 20 ? Number(digits) : toJsonNumber(BigInt(digits))));
+}
+
+/** Like `parseExactJson`, for JSON that is not Kubernetes': integers beyond int64 are bigints too. */
+export function parseUnboundedJson(text: string): unknown {
+  return parseIntegersWith(text, (digits) => (Number.isSafeInteger(Number(digits)) ? Number(digits) : BigInt(digits)));
+}
+
+function parseIntegersWith(text: string, parseInteger: (digits: string) => number | bigint): unknown {
   const value: unknown = JSON.parse(text);
   if (!mayHaveLargeInteger(text)) return value;
   // Node 20 does not show a reviver the source text. So a twin of the value is parsed, whose long integers are quoted.
@@ -56,7 +66,7 @@ export function parseExactJson(text: string): unknown {
   for (const [container, twin] of pending) {
     for (const key of Array.isArray(container) ? container.keys() : Object.keys(container)) {
       const [part, twinPart] = [container[key], twin[key]];
-      if (typeof part === 'number' && typeof twinPart === 'string') container[key] = toJsonNumber(BigInt(twinPart));
+      if (typeof part === 'number' && typeof twinPart === 'string') container[key] = parseInteger(twinPart);
       else if (typeof part === 'object' && part !== null) pending.push([part as Container, twinPart as Container]);
     }
   }

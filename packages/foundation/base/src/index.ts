@@ -51,7 +51,14 @@ export { removeIfEmpty, removeOwnTree } from './disk/remove-tree.ts';
 export { sizeText } from './disk/size-text.ts';
 export { syncDirectory } from './disk/sync-directory.ts';
 export { OperatingError, errorCodeOf, errorMessageOf, explainsItself, markHandled } from './errors.ts';
-export { isJsonNumber, mayHaveLargeInteger, parseExactJson, stringifyExactJson, toJsonNumber } from './exact-json.ts';
+export {
+  isJsonNumber,
+  mayHaveLargeInteger,
+  parseExactJson,
+  parseUnboundedJson,
+  stringifyExactJson,
+  toJsonNumber,
+} from './exact-json.ts';
 export { redact } from './observability/redact.ts';
 export { maxFileDescriptors } from './file-descriptors.ts';
 export { importModule } from './import-module.ts';

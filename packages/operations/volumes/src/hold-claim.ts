@@ -259,7 +259,7 @@ async function stopPods(context: VolumeContext, stopping: Stopping): Promise<voi
     if (obstacle) throw new OperatingError('POD_PROTECTED', obstacle.reason);
     for (const pod of users) {
       const { metadata, spec } = pod;
-      const graceSeconds = spec.terminationGracePeriodSeconds ?? 30;
+      const graceSeconds = Number(spec.terminationGracePeriodSeconds ?? 30);
       report(`stopping pod ${metadata.name}, which may take ${graceSeconds} s`);
       await stopPod(context, pod);
       stopped.add(metadata.uid);

@@ -1,6 +1,6 @@
 /** Translates between a caller's keys and values and the store's bytes. */
 import { isUint8Array } from 'node:util/types';
-import { decodeUtf8, errorMessageOf } from '@flotilla/base';
+import { decodeUtf8, errorMessageOf, parseUnboundedJson, stringifyExactJson } from '@flotilla/base';
 import type { BytesLike, KeyValue } from '@flotilla/store-client';
 import type { Entry, KeyBounds, Skipping } from './api.ts';
 import type { Connection } from './connection.ts';
@@ -43,11 +43,11 @@ export const bytesCodec: Codec<Uint8Array> = {
 export function jsonCodec<T>(parse = (value: unknown) => value as T): Codec<T> {
   return {
     encode(value) {
-      const text: unknown = JSON.stringify(value);
+      const text: unknown = stringifyExactJson(value);
       checkArgument(typeof text === 'string', `JSON cannot represent a value of type ${typeof value}`);
       return text;
     },
-    decode: (bytes) => parse(JSON.parse(decodeUtf8(bytes))),
+    decode: (bytes) => parse(parseUnboundedJson(decodeUtf8(bytes))),
   };
 }
 

@@ -149,7 +149,7 @@ async function evict(
   await client
     .resource(pods)
     .patch(pod.metadata, { type: 'application/strategic-merge-patch+json', body }, { subresource: 'status', signal });
-  const gracePeriodSeconds = Math.min(graceSeconds, pod.spec.terminationGracePeriodSeconds ?? Infinity);
+  const gracePeriodSeconds = Math.min(graceSeconds, Number(pod.spec.terminationGracePeriodSeconds ?? Infinity));
   await client.resource(pods).delete(pod.metadata, { gracePeriodSeconds, preconditions: { uid } }, { signal });
   recorder.record(pod, { type: 'Warning', ...cause });
 }

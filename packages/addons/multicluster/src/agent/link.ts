@@ -68,7 +68,6 @@ export function createLink({ membership, onVisit, onServers, onProblem, clock, l
       ...accessAt(server, membership),
       transport: 'rest',
       fieldManager,
-      largeIntegers: 'bigint',
     });
     current = transport;
     events.emit('up');

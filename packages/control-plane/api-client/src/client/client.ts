@@ -29,7 +29,6 @@ import type {
   WriteOptions,
 } from '../transport/transport.ts';
 import type { Manifest } from './manifest.ts';
-import { withRestoredIntegers } from '../transport/large-integers.ts';
 
 /**
  * Identifies a kind whose objects have the type `T`. The built-in kinds are exported under their plural names, such as `pods`. For any
@@ -166,16 +165,11 @@ export interface ApiClientOptions extends RestOnlyOptions {
   readonly impersonatedUser?: string | undefined;
   /**
    * The name under which this client's writes appear in `managedFields`. It is also the user agent. Default:
-   * `flotilla`.
+   * `flotilla`, which becomes `flotilla-update` for writes other than an apply.
    */
   readonly fieldManager?: string | undefined;
   /** Timeout of calls other than watches, in milliseconds. Default: 30,000. */
   readonly timeoutMs?: number | undefined;
-  /**
-   * The type in which integers beyond 2^53 are read. A `number` is rounded, but an update or a patch that leaves it
-   * unchanged keeps the stored integer. Writes always accept a `bigint`. Default: `number`.
-   */
-  readonly largeIntegers?: 'number' | 'bigint' | undefined;
   /**
    * Whether a client that writes a lot over gRPC opens a connection to each API server process behind the address, and
    * spreads its writes over them by the object's key. Default: false.
@@ -187,7 +181,7 @@ export interface ApiClientOptions extends RestOnlyOptions {
 
 /** Creates a client that speaks only REST, for a command that should not spend its time on loading gRPC. */
 export function createRestClient(options: Omit<ApiClientOptions, 'transport'>): ApiClient {
-  return retryingClient(withRestoredIntegers(checkOptions(options).openRest()), options);
+  return retryingClient(checkOptions(options).openRest(), options);
 }
 
 interface CheckedOptions {
@@ -272,7 +266,10 @@ function resourceClient<T extends KubeObject>(
     name,
     subresource,
   });
-  const write = (options: ChangeOptions = {}): WriteOptions => ({ ...writing, ...options, fence: writing.fence });
+  const applying = (options: ChangeOptions = {}): WriteOptions => ({ ...writing, ...options, fence: writing.fence });
+  // `flotilla apply` takes over what an update under the name `flotilla` owns, because it once wrote that way.
+  const updater = writing.fieldManager === 'flotilla' ? 'flotilla-update' : writing.fieldManager;
+  const write = (options?: ChangeOptions): WriteOptions => applying({ fieldManager: updater, ...options });
   // kube-apiserver sends some empty lists as null, so `fillNullLists` replaces them with empty arrays. gRPC responses
   // skip that traversal, because kube-apiserver only speaks REST.
   const { model } = type;
@@ -302,7 +299,7 @@ function resourceClient<T extends KubeObject>(
     async apply(manifest, { force, subresource, ...options } = {}) {
       const body = toObject(manifest);
       const patch = { type: 'application/apply-patch+yaml', body, force } as const;
-      return as(await transport.patch(at(body.metadata, subresource), patch, write(options)));
+      return as(await transport.patch(at(body.metadata, subresource), patch, applying(options)));
     },
     async update(manifest, options) {
       const object = toObject(manifest);
@@ -313,7 +310,13 @@ function resourceClient<T extends KubeObject>(
       return as(await transport.update(at(object.metadata, 'status'), object, write(options)));
     },
     patch: async (name, patch, { subresource, ...options } = {}) =>
-      as(await transport.patch(at(name, subresource), patch, write(options))),
+      as(
+        await transport.patch(
+          at(name, subresource),
+          patch,
+          (patch.type === 'application/apply-patch+yaml' ? applying : write)(options),
+        ),
+      ),
     async delete(name, body = {}, options) {
       const answer = await transport.delete(at(name), body, write(options));
       return !asStatus(answer) && livesOn(asObject(answer)) ? as(answer) : undefined;

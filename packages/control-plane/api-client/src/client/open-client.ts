@@ -2,7 +2,6 @@
 import { OperatingError, systemClock } from '@flotilla/base';
 import { aggregatedTransport } from '../transport/aggregated-transport.ts';
 import { grpcTransport } from '../transport/grpc-transport.ts';
-import { withRestoredIntegers } from '../transport/large-integers.ts';
 import { replaceableTransport } from '../transport/replaceable-transport.ts';
 import { spreadTransport } from '../transport/spread-transport.ts';
 import type { Transport } from '../transport/transport.ts';
@@ -50,22 +49,13 @@ function transportOf(options: ApiClientOptions): Transport {
     case 'grpc': {
       const target = url.port === '' ? `${url.hostname}:${tls ? 443 : 80}` : url.host;
       const { credentialPlugin } = options;
-      const settings = {
-        target,
-        credentialPlugin,
-        engine,
-        tls: tls && channelTls(tls),
-        token,
-        metadata,
-        timeoutMs,
-        largeIntegers: options.largeIntegers,
-      };
+      const settings = { target, credentialPlugin, engine, tls: tls && channelTls(tls), token, metadata, timeoutMs };
       const open = (): Transport =>
         aggregatedTransport(grpcTransport(settings), openRest, { fallsBack: transport === 'auto' });
-      return withRestoredIntegers(options.spreadsWrites ? spreadTransport(open, systemClock) : open());
+      return options.spreadsWrites ? spreadTransport(open, systemClock) : open();
     }
     case 'rest':
-      return withRestoredIntegers(openRest());
+      return openRest();
   }
 }
 

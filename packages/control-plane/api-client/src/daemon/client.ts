@@ -57,7 +57,7 @@ export function parseLeaseSeconds(flags: OptionValues<typeof leaseDurationFlag>)
   return ms === undefined ? undefined : Math.ceil(ms / 1_000);
 }
 
-export interface ClientOptions extends Pick<ApiClientOptions, 'largeIntegers' | 'spreadsWrites'> {
+export interface ClientOptions extends Pick<ApiClientOptions, 'spreadsWrites'> {
   readonly kubeconfig: string | undefined;
   readonly impersonatedUser?: string | undefined;
   readonly transport: string;
@@ -87,7 +87,6 @@ export async function startWithClient(
     fieldManager,
     campaigns,
     metrics,
-    largeIntegers,
     spreadsWrites,
   }: ClientOptions,
   start: (client: ApiClient, options: ApiClientOptions) => Promise<StartedDaemon>,
@@ -100,7 +99,6 @@ export async function startWithClient(
     transport: transportNamed(transport),
     grpcEngine: grpcEngine === 'grpc-js' ? grpcEngine : 'builtin',
     fieldManager,
-    largeIntegers,
     spreadsWrites,
     onCall: callObserver(fieldManager, metrics && clientMetrics(metrics, server.server)),
   } as const;

@@ -25,7 +25,6 @@ import {
   type BearerToken,
   type CredentialPlugin,
   type Fence,
-  type IntegerOptions,
   type ListOptions,
   type ObjectList,
   type ResourceRef,
@@ -35,7 +34,7 @@ import {
   authorizationHeader,
 } from './transport.ts';
 
-export interface GrpcTransportOptions extends IntegerOptions {
+export interface GrpcTransportOptions {
   /** The address of the API server, as `host:port`. */
   readonly target: string;
   readonly engine: GrpcEngine;
@@ -79,7 +78,7 @@ export function grpcTransport(settings: GrpcTransportOptions): Transport {
   const alone = async (write: Write): Promise<unknown> => {
     const send = resources[methods[write.verb]];
     const { object } = await calls.unary(write.options, true, (rpc) => send(requestOf(write), rpc));
-    return resultOf(write, object, settings);
+    return resultOf(write, object);
   };
 
   /**
@@ -91,7 +90,7 @@ export function grpcTransport(settings: GrpcTransportOptions): Transport {
     const items: KubeObject[] = [];
     for await (const { events } of calls.stream(options, (rpc) => resources.Watch(request, rpc))) {
       for (const event of events) {
-        const { type, object } = eventOf(event, settings);
+        const { type, object } = eventOf(event);
         // The first bookmark marks the end of the initial events.
         if (type === 'BOOKMARK') return { resourceVersion: object.metadata.resourceVersion ?? '', continue: '', items };
         items.push(keep(object));
@@ -111,7 +110,7 @@ export function grpcTransport(settings: GrpcTransportOptions): Transport {
     async get(ref, options) {
       const request = { ref: wireRef(ref), resource_version: options.resourceVersion ?? '' };
       const { object } = await calls.unary(options, true, (rpc) => resources.Get(request, rpc));
-      return parseJson(object, options.largeIntegers ? options : settings);
+      return parseJson(object);
     },
     async list(ref, options) {
       const { keep = asItIs, hints } = options;
@@ -135,7 +134,7 @@ export function grpcTransport(settings: GrpcTransportOptions): Transport {
         resourceVersion: response.resource_version,
         continue: response.continue,
         ...(remainingItemCount > 0 && { remainingItemCount }),
-        items: response.items.map((bytes) => keep(parseObject(bytes, settings))),
+        items: response.items.map((bytes) => keep(parseObject(bytes))),
       };
     },
     async *watch(ref, options) {
@@ -146,7 +145,7 @@ export function grpcTransport(settings: GrpcTransportOptions): Transport {
         timeout_seconds: options.timeoutSeconds ?? 0,
       };
       for await (const { events } of calls.stream(options, (rpc) => resources.Watch(request, rpc))) {
-        for (const event of events) yield eventOf(event, settings);
+        for (const event of events) yield eventOf(event);
       }
     },
     create: (ref, body, options) => alone({ verb: 'create', ref, body, options }),
@@ -159,7 +158,7 @@ export function grpcTransport(settings: GrpcTransportOptions): Transport {
       const { outcomes } = await calls.unary(options, true, (rpc) => send({ requests }, rpc));
       if (outcomes.length !== writes.length)
         throw badResponse(`${outcomes.length} results for ${writes.length} writes`);
-      return writes.map((one, i) => settledOf(one, outcomes[i] ?? {}, settings));
+      return writes.map((one, i) => settledOf(one, outcomes[i] ?? {}));
     },
     close() {
       scope.close();
@@ -215,33 +214,29 @@ function requestOf(write: Write): WireWrite {
   }
 }
 
-function resultOf({ verb, body, options }: Write, bytes: Uint8Array, integers: IntegerOptions): unknown {
+function resultOf({ verb, body, options }: Write, bytes: Uint8Array): unknown {
   const isPartial = options.metadataOnly === true && (verb === 'create' || verb === 'update');
-  return isPartial ? Object.assign({}, body, parseObject(bytes, integers)) : parseJson(bytes, integers);
+  return isPartial ? Object.assign({}, body, parseObject(bytes)) : parseJson(bytes);
 }
 
 function bytesOf(body: unknown): Uint8Array {
   return Buffer.from(checkedJson(body));
 }
 
-function settledOf(
-  write: Write,
-  { object, rejection }: flotilla.v1.IWriteOutcome,
-  integers: IntegerOptions,
-): PromiseSettledResult<unknown> {
+function settledOf(write: Write, { object, rejection }: flotilla.v1.IWriteOutcome): PromiseSettledResult<unknown> {
   if (rejection && rejection.length > 0)
     return { status: 'rejected', reason: responseToApiError(500, parseJson(rejection)) };
-  return { status: 'fulfilled', value: resultOf(write, object ?? new Uint8Array(0), integers) };
+  return { status: 'fulfilled', value: resultOf(write, object ?? new Uint8Array(0)) };
 }
 
-function eventOf({ type, object }: WireEvent, integers: IntegerOptions): WatchEvent<KubeObject> {
+function eventOf({ type, object }: WireEvent): WatchEvent<KubeObject> {
   const bytes = object ?? new Uint8Array(0);
   switch (type) {
     case 'ADDED':
     case 'MODIFIED':
     case 'DELETED':
     case 'BOOKMARK':
-      return { type, object: parseObject(bytes, integers) };
+      return { type, object: parseObject(bytes) };
     case 'ERROR':
       throw responseToApiError(500, parseJson(bytes));
     default:

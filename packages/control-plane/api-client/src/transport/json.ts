@@ -1,18 +1,16 @@
 /** Parses the JSON responses of the API server, and converts malformed responses and HTTP error responses to errors. */
 import { ApiError, type KubeObject, type Status, statusCodes } from '@flotilla/api';
 import { OperatingError, isRecord, parseExactJson } from '@flotilla/base';
-import type { IntegerOptions } from './transport.ts';
 
 const decoder = new TextDecoder();
 
 /**
- * Parses a response body as JSON.
+ * Parses a response body as JSON. An integer beyond 2^53 becomes a bigint.
  * @throws OperatingError `API_BAD_RESPONSE` if the body is not valid JSON
  */
-export function parseJson(bytes: Uint8Array | string, { largeIntegers }: IntegerOptions = {}): unknown {
+export function parseJson(bytes: Uint8Array | string): unknown {
   try {
-    const text = typeof bytes === 'string' ? bytes : decoder.decode(bytes);
-    return largeIntegers === 'bigint' ? parseExactJson(text) : (JSON.parse(text) as unknown);
+    return parseExactJson(typeof bytes === 'string' ? bytes : decoder.decode(bytes));
   } catch (cause) {
     throw badResponse('the body is not JSON', cause);
   }
@@ -27,8 +25,8 @@ export function asObject(value: unknown): KubeObject {
   return value as unknown as KubeObject;
 }
 
-export function parseObject(bytes: Uint8Array | string, options?: IntegerOptions): KubeObject {
-  return asObject(parseJson(bytes, options));
+export function parseObject(bytes: Uint8Array | string): KubeObject {
+  return asObject(parseJson(bytes));
 }
 
 export const asItIs = (object: KubeObject): KubeObject => object;

@@ -16,17 +16,9 @@ import {
   readText,
 } from './rest-connection.ts';
 import { restPath, restQuery } from './rest-path.ts';
-import type {
-  IntegerOptions,
-  ObjectList,
-  ResourceRef,
-  Transport,
-  WatchEvent,
-  WatchOptions,
-  WriteOptions,
-} from './transport.ts';
+import type { ObjectList, ResourceRef, Transport, WatchEvent, WatchOptions, WriteOptions } from './transport.ts';
 
-export interface RestTransportOptions extends RestConnectionOptions, IntegerOptions {
+export interface RestTransportOptions extends RestConnectionOptions {
   /** Timeout of calls other than watches, in milliseconds. */
   readonly timeoutMs: number;
 }
@@ -50,14 +42,14 @@ export function restTransport(options: RestTransportOptions): Transport {
   const scope = createCallScope();
 
   /** Sends one request and returns its JSON response. */
-  const call = async (request: RestRequest, integers: IntegerOptions = options): Promise<unknown> => {
+  const call = async (request: RestRequest): Promise<unknown> => {
     const open = scope.enter({ signal: request.signal, timeoutMs: options.timeoutMs });
     try {
       const response = await connection.send({ ...request, signal: open.signal });
       const text = await readText(server, response);
       const code = response.statusCode ?? 500;
       if (code >= 400) throw responseToApiError(code, jsonOrText(text));
-      return parseJson(text, integers);
+      return parseJson(text);
     } finally {
       open.leave();
     }
@@ -84,11 +76,8 @@ export function restTransport(options: RestTransportOptions): Transport {
       const ask = (path: string): Promise<unknown> => call({ method: 'GET', path, headers: { accept }, signal });
       return Promise.all(['/api', '/apis'].map(ask));
     },
-    get: async (ref, { resourceVersion, query, signal, largeIntegers = options.largeIntegers }) =>
-      await call(
-        { method: 'GET', path: checkedPath('GET', ref) + restQuery({ ...query, resourceVersion }), signal },
-        { largeIntegers },
-      ),
+    get: async (ref, { resourceVersion, query, signal }) =>
+      await call({ method: 'GET', path: checkedPath('GET', ref) + restQuery({ ...query, resourceVersion }), signal }),
     async list(ref, { signal, keep = asItIs, ...query }) {
       const list = listOf(
         await call({
@@ -107,7 +96,7 @@ export function restTransport(options: RestTransportOptions): Transport {
         const response = await connection.send({ method: 'GET', path, silenceMaxMs, signal: open.signal });
         const code = response.statusCode ?? 500;
         if (code >= 400) throw responseToApiError(code, jsonOrText(await readText(server, response)));
-        for await (const line of readLines(server, response)) yield eventOf(parseJson(line, options));
+        for await (const line of readLines(server, response)) yield eventOf(parseJson(line));
       } finally {
         open.leave();
       }

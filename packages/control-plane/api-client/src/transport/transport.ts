@@ -64,11 +64,7 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export type IntegerOptions = Pick<GetOptions, 'largeIntegers'>;
-
 export interface GetOptions extends CallOptions {
-  /** Overrides the client's option of the same name. */
-  readonly largeIntegers?: 'number' | 'bigint' | undefined;
   /** The resourceVersion to read. '0' accepts any cached version. Default: the latest version. */
   readonly resourceVersion?: string | undefined;
   /** Extra query parameters for aggregated APIs, such as `metricLabelSelector`. */

@@ -9,7 +9,7 @@ import {
   stringifyExactJson,
 } from '@flotilla/base';
 import type { ReadonlyApiClient } from './readonly-client.ts';
-import { checkedJson, restoreIntegers } from '../transport/large-integers.ts';
+import { checkedJson } from '../transport/large-integers.ts';
 
 /** The second argument of `validate` and `mutate`. */
 export interface AdmissionContext<T extends KubeObject> {
@@ -33,8 +33,6 @@ export interface AdmissionFunctions<T extends KubeObject> {
 
 interface Review<T extends KubeObject> extends Pick<AdmissionContext<T>, 'client' | 'logger' | 'signal'> {
   readonly step: 'validate' | 'mutate';
-  /** The request with its large integers as bigints, if it has any. Default: the request. */
-  readonly exact?: JsonObject;
   readonly functions: AdmissionFunctions<T>;
   readonly onFailure: (error: unknown) => void;
 }
@@ -42,21 +40,19 @@ interface Review<T extends KubeObject> extends Pick<AdmissionContext<T>, 'client
 /** Returns the response to the `request` of an AdmissionReview. */
 export async function reviewAdmission<T extends KubeObject>(
   request: JsonObject,
-  { step, exact = request, functions, onFailure, ...rest }: Review<T>,
+  { step, functions, onFailure, ...rest }: Review<T>,
 ): Promise<object> {
   try {
     const object = request['object'] as T;
     const old = (request['oldObject'] ?? undefined) as T | undefined;
     // Otherwise an object that is older than a rule could never lose its finalizer.
-    if (old && deepEqual(withoutFinalizers(exact['oldObject'] as T), withoutFinalizers(exact['object'] as T)))
-      return { allowed: true };
+    if (old && deepEqual(withoutFinalizers(old), withoutFinalizers(object))) return { allowed: true };
     const context = { ...rest, old, user: isRecord(request['userInfo']) ? request['userInfo'] : {} };
     if (step === 'validate') return verdictOf(await functions.validate?.(object, context));
     const copy = structuredClone(object);
     const mutated: unknown = (await functions.mutate?.(copy, context)) ?? copy;
     if (!isRecord(mutated) || !isRecord(mutated['metadata'])) throw new TypeError('it must return the whole object');
-    const restored = exact === request ? mutated : restoreIntegers(mutated, exact['object']);
-    const patch = diffAsJsonPatch(exact['object'], parseExactJson(checkedJson(restored)));
+    const patch = diffAsJsonPatch(object, parseExactJson(checkedJson(mutated)));
     if (patch.length === 0) return { allowed: true };
     return { allowed: true, patchType: 'JSONPatch', patch: Buffer.from(stringifyExactJson(patch)).toString('base64') };
   } catch (error) {

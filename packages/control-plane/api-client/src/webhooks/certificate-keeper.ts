@@ -11,7 +11,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { secrets } from '@flotilla/api';
-import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, sleep, stringifyExactJson } from '@flotilla/base';
 import { type KeyPair, makeCertificate } from '@flotilla/base/certificate';
 import { isUsableCertificate } from '@flotilla/base/usable-certificate';
 import type { ApiClient, ObjectName } from '../client/client.ts';
@@ -68,7 +68,7 @@ export function createCertificateKeeper(options: KeeperOptions): CertificateKeep
       const changed = structuredClone(object);
       for (const config of clientConfigsOf(changed))
         if (extendBundle(config, authorities, clock.wallMs()) > 1) isOnlyAuthority = false;
-      if (JSON.stringify(changed) === JSON.stringify(object)) continue;
+      if (stringifyExactJson(changed) === stringifyExactJson(object)) continue;
       isSettled = false;
       await client.resource(kind).update(changed, { signal });
     }

@@ -3,7 +3,7 @@ import type { KubeObject } from '@flotilla/api';
 import { type JsonObject, errorMessageOf, isRecord, recordsInList } from '@flotilla/base';
 import type { ResourceType } from '../client/client.ts';
 import { definitionNameOf, definitionOf } from './names.ts';
-import { checkedJson, restoreIntegers } from '../transport/large-integers.ts';
+import { checkedJson } from '../transport/large-integers.ts';
 
 /** The top-level fields that differ in the other version. A field that is left out is copied. */
 export type ConvertedFields<T extends KubeObject> = Omit<T, 'apiVersion' | 'kind' | 'metadata'> &
@@ -52,14 +52,12 @@ export function findConversionProblems(kind: ResourceType, entries: readonly Ver
 interface Review {
   readonly kind: ResourceType;
   readonly convert: readonly VersionConversion[];
-  /** The request with its large integers as bigints, if it has any. Default: the request. */
-  readonly exact?: JsonObject;
 }
 
 /** Returns the response to the `request` of a ConversionReview. */
 export async function reviewConversion(
   request: JsonObject,
-  { kind, convert, exact = request }: Review,
+  { kind, convert }: Review,
   onFailure: (error: unknown) => void,
 ): Promise<object> {
   const hubVersion = `${kind.group}/${kind.version}`;
@@ -83,10 +81,7 @@ export async function reviewConversion(
   };
   try {
     const objects = recordsInList(request['objects']) as unknown as readonly KubeObject[];
-    const converted = await Promise.all(objects.map(convertOne));
-    if (exact === request) return { result: { status: 'Success' }, convertedObjects: converted };
-    const originals = recordsInList(exact['objects']);
-    const convertedObjects = converted.map((object, index) => restoreIntegers(object, originals[index]));
+    const convertedObjects = await Promise.all(objects.map(convertOne));
     checkedJson(convertedObjects);
     return { result: { status: 'Success' }, convertedObjects };
   } catch (error) {

@@ -16,7 +16,6 @@ import {
   readBytes,
   systemClock,
   tlsHandshakeTimeoutMs,
-  mayHaveLargeInteger,
   parseExactJson,
   stringifyExactJson,
 } from '@flotilla/base';
@@ -138,29 +137,19 @@ async function respond<T extends KubeObject>(
   const step = (['validate', 'mutate', 'convert'] as const).find((one) => path === `/${one}` && operator[one]);
   if (!step || request.method !== 'POST') return void response.writeHead(404).end('404 page not found');
   const onFailure = (error: unknown): void => logger.error(`"${step}" failed`, describeFailure(error));
-  const review = (question: JsonObject, exact: JsonObject): Promise<object> =>
+  const review = (question: JsonObject): Promise<object> =>
     step === 'convert'
-      ? reviewConversion(question, { kind: operator.kind, convert: operator.convert ?? [], exact }, onFailure)
-      : reviewAdmission(question, {
-          step,
-          exact,
-          functions: operator,
-          client,
-          logger,
-          signal: ended.signal,
-          onFailure,
-        });
+      ? reviewConversion(question, { kind: operator.kind, convert: operator.convert ?? [] }, onFailure)
+      : reviewAdmission(question, { step, functions: operator, client, logger, signal: ended.signal, onFailure });
   try {
     const bytes = await readBytes(request, reviewMaxBytes[step === 'convert' ? 'conversion' : 'admission']);
-    const json = bytes.toString();
-    const body: unknown = JSON.parse(json);
+    const body = parseExactJson(bytes.toString());
     const { apiVersion, kind, request: question } = isRecord(body) ? body : {};
     if (!isRecord(question)) throw new Error('the body has no "request"');
-    const exact = mayHaveLargeInteger(json) ? (parseExactJson(json) as { request: JsonObject }).request : question;
     const text = stringifyExactJson({
       apiVersion,
       kind,
-      response: { uid: question['uid'], ...(await review(question, exact)) },
+      response: { uid: question['uid'], ...(await review(question)) },
     });
     response.writeHead(200, { 'content-type': 'application/json' }).end(text);
   } catch (error) {

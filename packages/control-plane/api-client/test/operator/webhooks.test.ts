@@ -187,3 +187,12 @@ t.test('a patch from `mutate` keeps the large integers of a list that it changes
   const { patch = '' } = await post('/mutate', { object: { ...map(), ids: [9007199254740993n] } });
   t.equal(atob(patch), '[{"op":"replace","path":"/ids","value":[9007199254740993,1]}]');
 });
+
+t.test('`mutate` sees an integer beyond 2^53 as a bigint, and can compute with it', async (t) => {
+  const { start } = await startBench(t);
+  const { post } = await start({
+    mutate: (object) => Object.assign(object, { id: (Reflect.get(object, 'id') as bigint) + 1n }),
+  });
+  const { patch = '' } = await post('/mutate', { object: { ...map(), id: 9007199254740993n } });
+  t.equal(atob(patch), '[{"op":"replace","path":"/id","value":9007199254740994}]');
+});

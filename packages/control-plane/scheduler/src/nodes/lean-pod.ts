@@ -3,6 +3,7 @@
  * only a few hundred pod templates, so pods from the same template share one spec object.
  * docs/guides/write-a-scheduler-plugin.md lists the fields that are kept.
  */
+import { stringifyExactJson } from '@flotilla/base';
 import {
   type Container,
   type ContainerStatus,
@@ -73,7 +74,7 @@ function leanSpec(spec: PodSpec): PodSpec {
 }
 
 function shared(spec: PodSpec): PodSpec {
-  const key = JSON.stringify(spec);
+  const key = stringifyExactJson(spec);
   const known = sharedSpecs.get(key);
   if (known) return known;
   sharedSpecs.set(key, spec);

@@ -27,7 +27,7 @@ export function isSidecar(container: Container): boolean {
 }
 
 export function graceSecondsOf({ spec }: Pod): number {
-  return spec.terminationGracePeriodSeconds ?? defaultGraceSeconds;
+  return Number(spec.terminationGracePeriodSeconds ?? defaultGraceSeconds);
 }
 
 export const defaultGraceSeconds = 30;

@@ -16,6 +16,7 @@ import {
   limitConnections,
   errorMessageOf,
   tlsHandshakeTimeoutMs,
+  stringifyExactJson,
 } from '@flotilla/base';
 import {
   type FlagValues,
@@ -220,7 +221,7 @@ async function runningPods({ runtime }: KubeletServerOptions): Promise<ServedDoc
 }
 
 function json(value: unknown): ServedDocument {
-  return { type: 'application/json', text: JSON.stringify(value) };
+  return { type: 'application/json', text: stringifyExactJson(value) };
 }
 
 function findDocument({ report }: KubeletServerOptions, url: URL): (typeof documents)[string] | undefined {

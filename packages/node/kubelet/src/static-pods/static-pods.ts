@@ -16,7 +16,7 @@ import {
   withAppArmorFields,
   withPodLevelDefaults,
 } from '@flotilla/api';
-import { errorMessageOf, sleep, type Clock, type Logger, stringifyExactJson } from '@flotilla/base';
+import { errorMessageOf, sleep, type Clock, type Logger } from '@flotilla/base';
 import { readTextFile } from '@flotilla/base/text-file';
 import { watchDirectory } from '@flotilla/cri';
 import { sourceAnnotation } from '../pod/pod-source.ts';
@@ -77,8 +77,7 @@ export async function followStaticPods(options: StaticPodsOptions, signal: Abort
  */
 export function readStaticPod(text: string, { nodeName, clock }: Pick<StaticPodsOptions, 'nodeName' | 'clock'>): Pod {
   const { value } = parseYaml(text, { allowsRepeatedKeys: true });
-  // The kubelet computes with numbers, and the decoder rejects a large integer that is not a bigint.
-  const { object } = decodeObject(pods, JSON.parse(stringifyExactJson(value)));
+  const { object } = decodeObject(pods, value);
   const hash = createHash('sha256').update(nodeName).update(text).digest('hex').slice(0, 32);
   const { metadata, spec } = pods.resource.defaults(pods.resource.strategy.dropDisabledFields(object));
   const pod: Pod = {

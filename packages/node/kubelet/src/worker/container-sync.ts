@@ -99,7 +99,7 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
     const restarts = isUpdate || (container.restartPolicy ?? pod.spec.restartPolicy) !== 'Never';
     if (restarts) replaced.add(view.id);
     const graceSeconds =
-      why === 'Rule' ? 0 : (failedProbe(container, why)?.terminationGracePeriodSeconds ?? graceSecondsOf(pod));
+      why === 'Rule' ? 0 : Number(failedProbe(container, why)?.terminationGracePeriodSeconds ?? graceSecondsOf(pod));
     const outcome = restarts && why !== 'Resize' && why !== 'Rule' ? ', will be restarted' : '';
     const message = `Container ${view.name} ${reasons[why]}${outcome}`;
     stops

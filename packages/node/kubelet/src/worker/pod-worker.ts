@@ -481,7 +481,7 @@ export class PodWorker {
     const { activeDeadlineSeconds } = this.#pod.spec;
     const startTime = statuses.newest(this.#pod).status?.startTime;
     if (activeDeadlineSeconds === undefined || startTime === undefined) return Infinity;
-    return Math.max(0, Date.parse(startTime) + activeDeadlineSeconds * 1000 - clock.wallMs());
+    return Math.max(0, Date.parse(startTime) + Number(activeDeadlineSeconds) * 1000 - clock.wallMs());
   }
 
   #graceSeconds(): number {

@@ -12,10 +12,8 @@ export const multiclusterAgent: Component<Pick<CapacityOptions, 'kubeconfig' | '
   async start({ kubeconfig, identity, replicas }, { clock, logger, onProblem }) {
     const replication = createReplication(replicas);
     const access = await loadKubeconfig(kubeconfig);
-    return await startWithClient(
-      { kubeconfig, transport: 'rest', fieldManager: 'clusternet-agent', largeIntegers: 'bigint' },
-      (client) =>
-        Promise.resolve(startAgent({ client, access, identity, replication, clock, logger: logger(), onProblem })),
+    return await startWithClient({ kubeconfig, transport: 'rest', fieldManager: 'clusternet-agent' }, (client) =>
+      Promise.resolve(startAgent({ client, access, identity, replication, clock, logger: logger(), onProblem })),
     );
   },
 };

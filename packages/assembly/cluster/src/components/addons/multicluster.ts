@@ -54,14 +54,13 @@ export const multicluster: Component<MulticlusterOptions> = {
             transport: 'grpc',
             fieldManager: 'clusternet-controller',
             campaigns: true,
-            largeIntegers: 'bigint',
           },
           (client) => Promise.resolve(addon.startParentController({ ...common, client, replication })),
         ),
       );
       parts.push(
         await startWithClient(
-          { kubeconfig: hub.kubeconfig, transport: 'grpc', fieldManager: 'clusternet-hub', largeIntegers: 'bigint' },
+          { kubeconfig: hub.kubeconfig, transport: 'grpc', fieldManager: 'clusternet-hub' },
           (client) =>
             Promise.resolve(addon.startHub({ ...common, client, access, listener, tls, userName: hub.userName })),
         ),

@@ -3,7 +3,7 @@
  * gets enough for an ordinary search, and an attempt has a reserve for a few long ones. Nodes whose search was cut short
  * because the reserve was spent are searched again in later attempts, a few at a time.
  */
-import { createBoundedMap, memoizedWeakly } from '@flotilla/base';
+import { createBoundedMap, memoizedWeakly, stringifyExactJson } from '@flotilla/base';
 import { type Fit, type Needs, nodeWorkMax } from '../../nodes/device-table.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
 
@@ -12,7 +12,7 @@ const freeWork = 256;
 /** The number of long searches in one attempt. */
 const longSearchesMax = 3;
 
-const serialized = memoizedWeakly((part: object) => ({ text: JSON.stringify(part) }));
+const serialized = memoizedWeakly((part: object) => ({ text: stringifyExactJson(part) }));
 
 /** Returns a string that is equal for needs that the same nodes can meet in the same way. */
 export function signatureOf({ pod, allocated, unallocated, backed }: Needs): string {

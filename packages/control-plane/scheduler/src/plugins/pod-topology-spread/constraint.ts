@@ -2,6 +2,7 @@
  * Compiles topology spread constraints, and determines which pods, topology domains and nodes each constraint counts.
  */
 import { createHash } from 'node:crypto';
+import { stringifyExactJson } from '@flotilla/base';
 import {
   type LabelRequirements,
   type NodeMatcher,
@@ -174,7 +175,7 @@ const nodeFiltersOf = oncePerSpec((spec) => {
   const matches = requiredNodeMatcher(spec);
   const filter = (facts: unknown, passes: NodeMatcher): NodeFilter => ({
     key: createHash('sha256')
-      .update(JSON.stringify(['spread', facts]))
+      .update(stringifyExactJson(['spread', facts]))
       .digest('base64'),
     passes,
   });

@@ -2,6 +2,7 @@
  * The TaintToleration plugin filters out nodes with a NoSchedule or NoExecute taint that the pod does not tolerate.
  * Among the remaining nodes, it prefers those with fewer untolerated PreferNoSchedule taints.
  */
+import { stringifyExactJson } from '@flotilla/base';
 import { type Pod, type Taint, type Toleration, tolerates } from '@flotilla/api';
 import type { NodeHint } from '../../framework/cluster-event.ts';
 import { normalizeInverted } from '../../framework/normalize.ts';
@@ -23,7 +24,7 @@ const nowTolerated: NodeHint = (pod, { node }) => !isKeptOut(pod, node.spec?.tai
 export const taintToleration: Plugin<undefined, readonly Toleration[]> = {
   name: 'TaintToleration',
   events: { nodeAdded: nowTolerated, nodeTaintsChanged: nowTolerated },
-  signature: oncePerSpec(({ tolerations = [] }) => JSON.stringify(tolerations)),
+  signature: oncePerSpec(({ tolerations = [] }) => stringifyExactJson(tolerations)),
   filter: (pod, nodes, row) => (isKeptOut(pod, nodes.taints(row)) ? rejection : undefined),
   preScore({ spec }) {
     const mayMatter = ({ effect = '' }: Toleration): boolean => effect === '' || effect === 'PreferNoSchedule';
