@@ -419,6 +419,7 @@ export {
   awaitingDataAnnotation,
   awaitsData,
   isBeingRestored,
+  nodeSettingsAnnotation,
   restoringLabel,
   stopPodsAnnotation,
 } from './metadata-keys.ts';

@@ -175,3 +175,14 @@ export const awaitsData = (claim: KubeObject): boolean =>
   claim.metadata.annotations?.[awaitingDataAnnotation] === 'true';
 
 export const isBeingRestored = ({ metadata }: KubeObject): boolean => metadata.labels?.[restoringLabel] === 'true';
+
+/**
+ * The Node annotation that records the labels and taints last applied from the config. It ensures that labels and
+ * taints that others have added or removed since are left alone.
+ */
+export const nodeSettingsAnnotation = 'flotilla.dev/node-settings' satisfies Annotation<{
+  on: 'Node';
+  value: 'json';
+  writer: 'node';
+  isPublic: false;
+}>;

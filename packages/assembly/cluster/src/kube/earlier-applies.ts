@@ -9,12 +9,14 @@ import {
   type FieldSet,
   type KubeObject,
   type Manager,
+  type QualifiedName,
   awaitingDataAnnotation,
   emptySet,
   fieldsOutside,
   intersectFieldSets,
   isEmptySet,
   lastAppliedAnnotation,
+  nodeSettingsAnnotation,
   parseManagedFields,
   resumeClaimAnnotation,
   selectedNodeAnnotation,
@@ -27,6 +29,7 @@ import {
 
 type Path = readonly string[];
 
+const ownPrefix = 'flotilla.dev/' satisfies QualifiedName;
 const lastApplied = setOfPaths([['metadata', 'annotations', lastAppliedAnnotation]]);
 
 /** Returns the object's new `managedFields`, or undefined if there is nothing to take over. */
@@ -75,12 +78,12 @@ function isOwnSettings({ kind, metadata: { namespace, name } }: KubeObject): boo
 function componentFields({ kind, metadata: { labels = {}, annotations = {} } }: KubeObject): readonly Path[] {
   const inLabels = (key: string): Path => ['metadata', 'labels', key];
   const inAnnotations = (key: string): Path => ['metadata', 'annotations', key];
-  const ownAnnotations = Object.keys(annotations).filter((key) => key.startsWith('flotilla.dev/'));
+  const ownAnnotations = Object.keys(annotations).filter((key) => key.startsWith(ownPrefix));
   // A restore links an object to its owners.
   const owners = ['metadata', 'ownerReferences'];
   switch (kind) {
     case 'Node': {
-      const configured = JSON.parse(annotations['flotilla.dev/node-settings'] ?? '{}') as { readonly labels?: object };
+      const configured = JSON.parse(annotations[nodeSettingsAnnotation] ?? '{}') as { readonly labels?: object };
       const roles = Object.keys(labels).filter((key) => key.startsWith('node-role.kubernetes.io/'));
       const ownLabels = [...roles, ...Object.keys(configured.labels ?? {})];
       return [['spec'], ...ownLabels.map(inLabels), ...ownAnnotations.map(inAnnotations)];

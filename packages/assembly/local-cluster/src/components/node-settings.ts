@@ -4,7 +4,7 @@
  * `node-role.kubernetes.io/*` labels nor change its own taints.
  */
 import { existsSync, readdirSync } from 'node:fs';
-import { type Annotation, type Node, type Taint, deepEqual, nodes } from '@flotilla/api';
+import { type Node, type Taint, deepEqual, nodes, nodeSettingsAnnotation } from '@flotilla/api';
 import { type ApiClient, isConflict, unlessNotFound } from '@flotilla/api-client';
 import { allEnded, errorMessageOf } from '@flotilla/base';
 import { type Component, type NodeSettings, adminApi } from '@flotilla/cluster';
@@ -26,16 +26,6 @@ export interface NodeSettingsOptions {
   readonly nodesDirectory: string;
 }
 
-/**
- * The Node annotation that records the labels and taints last applied from the config. It ensures that labels and
- * taints that others have added or removed since are left alone.
- */
-const appliedAnnotation = 'flotilla.dev/node-settings' satisfies Annotation<{
-  on: 'Node';
-  value: 'json';
-  writer: 'node';
-  isPublic: false;
-}>;
 const none: NodeSettings = { labels: {}, taints: [] };
 
 export const nodeSettings: Component<NodeSettingsOptions> = {
@@ -88,14 +78,17 @@ async function applySettings(
 ): Promise<void> {
   const resource = api.resource(nodes);
   const present = await unlessNotFound(resource.get({ name }, { signal }));
-  const [applied, wanted] = [present?.metadata.annotations?.[appliedAnnotation], settings && JSON.stringify(settings)];
+  const [applied, wanted] = [
+    present?.metadata.annotations?.[nodeSettingsAnnotation],
+    settings && JSON.stringify(settings),
+  ];
   if (applied === wanted) return;
   const [old, { labels, taints }] = [
     applied === undefined ? none : (JSON.parse(applied) as NodeSettings),
     settings ?? none,
   ];
   if (!present) {
-    const metadata = { name, labels, annotations: { [appliedAnnotation]: wanted ?? '' } };
+    const metadata = { name, labels, annotations: { [nodeSettingsAnnotation]: wanted ?? '' } };
     const spec = { taints, podCIDR: podCidrs[0] ?? '', podCIDRs: podCidrs };
     await resource.create({ apiVersion: 'v1', kind: 'Node', metadata, spec }, { signal });
     return;
@@ -105,7 +98,7 @@ async function applySettings(
   const body = {
     metadata: {
       resourceVersion: present.metadata.resourceVersion,
-      annotations: { [appliedAnnotation]: wanted ?? null },
+      annotations: { [nodeSettingsAnnotation]: wanted ?? null },
       labels: { ...Object.fromEntries(Object.keys(old.labels).map((key) => [key, null])), ...labels },
     },
     spec: { taints: [...(present.spec?.taints ?? []).filter(isForeign), ...taints] },

@@ -74,10 +74,10 @@ export function createLineIndex({ mergesInOrder }: { readonly mergesInOrder: boo
 
   return {
     onEvent(event, state, line) {
-      const { input, position, result, kind, tag } = state as State & { readonly tag: string | null };
+      const { input, position, kind, tag } = state as State & { readonly tag: string | null };
       if (event === 'open') return void open.push({ line, children: [] });
       const { line: start = line, children = [] } = open.pop() ?? {};
-      const value: unknown = result;
+      const value: unknown = state.result;
       // An alias has no kind, and may stand for a node that is still open.
       if (kind && typeof value === 'object' && value && !lines.has(value))
         lines.set(value, indexEntries(value, children));
