@@ -44,7 +44,7 @@ export {
 } from './config/options.ts';
 export { findUnknownOptions } from './config/unknown-options.ts';
 export { writeFileAtomically, writeFileDurably } from './disk/atomic-file.ts';
-export { crc32, crc32FromTables } from './disk/crc32.ts';
+export { crc32, crc32FromTables } from './crc32.ts';
 export { followFile } from './disk/follow-file.ts';
 export { writeOutputFile } from './disk/output-file.ts';
 export { removeIfEmpty, removeOwnTree } from './disk/remove-tree.ts';

@@ -4,7 +4,7 @@
  * of its clients and can batch their requests.
  */
 import { hostname } from 'node:os';
-import { crc32 } from '../disk/crc32.ts';
+import { crc32 } from '../crc32.ts';
 import type { Clock } from './clock.ts';
 
 /**
