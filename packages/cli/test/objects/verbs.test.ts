@@ -142,11 +142,10 @@ void t.test('flotilla apply reports each object as created, configured or unchan
   write('a.json', map('a', {}, { key: '2' }));
   t.equal(await output(`apply ${files}`), 'configmap/a configured\ndeployment.apps/web unchanged\n');
   t.strictSame((await api.client.resource(configMaps).get({ namespace: 'shop', name: 'a' })).data, { key: '2' });
-  const query = { fieldManager: 'flotilla', fieldValidation: 'Strict' };
-  const [post, patch] = ['application/json', 'application/strategic-merge-patch+json'].map((type) => [type, query]);
+  const apply = ['application/apply-patch+yaml', { fieldManager: 'kubectl', force: 'true', fieldValidation: 'Strict' }];
   t.strictSame(
     writes(api).map(({ headers, query }) => [headers['content-type'], query]),
-    [post, post, patch, patch],
+    [apply, apply, apply, apply],
   );
   t.match(await failure(`apply -f ${write('http:bad.json', map('Bad!'))}`), 'is invalid');
 });
@@ -161,18 +160,13 @@ void t.test('flotilla apply reports an object as unchanged if only its status wa
   t.equal(await output(apply), 'deployment.apps/web unchanged\n');
 });
 
-void t.test(
-  'flotilla apply falls back to a merge patch if the API server rejects a strategic merge patch',
-  async (t) => {
-    const api = await serveApi(t);
-    await api.put(map('a'));
-    api.routes.set('PATCH /api/v1/namespaces/default/configmaps/a', ({ headers }, response) => {
-      if (headers['content-type'] !== 'application/merge-patch+json') response.statusCode = 415;
-      return { metadata: { resourceVersion: '99' } };
-    });
-    t.equal(await output(`apply -f ${write('a.json', map('a'))}`), 'configmap/a configured\n');
-  },
-);
+void t.test('flotilla apply removes what the file has dropped, and goes on after a rejected object', async (t) => {
+  const api = await serveApi(t);
+  await output(`apply -f ${write('a.json', map('a', {}, { kept: '1', dropped: '1' }))}`);
+  const files = `-f ${write('bad.json', map('Bad!'))} -f ${write('a.json', map('a', {}, { kept: '1' }))}`;
+  t.match(await failure(`apply ${files}`), /^ConfigMap Bad!: .* is invalid/);
+  t.strictSame((await api.client.resource(configMaps).get({ namespace: 'default', name: 'a' })).data, { kept: '1' });
+});
 
 void t.test("flotilla delete uses background propagation, so that a Deployment's pods are not orphaned", async (t) => {
   const api = await serveApi(t);

@@ -1,10 +1,11 @@
 /** Tests untyped API requests: the connection, discovery and server-side apply. */
 import { createHash } from 'node:crypto';
 import { text } from 'node:stream/consumers';
+import { serverSideApply } from '../../dist/kube/server-side-apply.js';
 import { describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import { bodyOrThrow, openKubeConnection } from '@flotilla/api-client/raw-connection';
-import { discoverResources, findKind, findResource, inApplyOrder, serverSideApply } from '../../dist/kube/index.js';
+import { discoverResources, findKind, findResource, inApplyOrder } from '../../dist/kube/index.js';
 import { parseManifests } from '../../dist/kube/manifests.js';
 import { applyUnlessOutdated } from '../../dist/kube/newest-manifest.js';
 import { serveHttp } from '../support/bench.ts';

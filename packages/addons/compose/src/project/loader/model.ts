@@ -56,9 +56,9 @@ export function readText(file: string, from?: Position): string {
   try {
     return readTextFile(file, fileMaxBytes);
   } catch (error) {
-    if (error instanceof OperatingError) throw new OperatingError('COMPOSE_INVALID', errorMessageOf(error));
-    const message =
-      errorCodeOf(error) === 'ENOENT' ? `${file} does not exist` : `can't read ${file}: ${errorMessageOf(error)}`;
+    if (errorCodeOf(error) === 'TEXT_INVALID') throw new OperatingError('COMPOSE_INVALID', errorMessageOf(error));
+    const reason = error instanceof OperatingError ? error.message : `can't read ${file}: ${errorMessageOf(error)}`;
+    const message = errorCodeOf(error) === 'ENOENT' ? `${file} does not exist` : reason;
     throw from ? invalidFileError(from, message) : new OperatingError('COMPOSE_INVALID', message, { cause: error });
   }
 }

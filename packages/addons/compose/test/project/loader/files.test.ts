@@ -82,7 +82,7 @@ await t.test('loadProject names a missing or unreadable file in its error messag
 await t.test('loadProject accepts a file of 4 MiB and rejects a larger one', async (t) => {
   const withSize = (bytes: number) => loadingError(web('env_file: e'), { tree: { e: '#'.repeat(bytes) } });
   t.equal(withSize(4 * 2 ** 20), 'accepted');
-  t.equal(withSize(4 * 2 ** 20 + 1), "compose.yaml:1: services.web.env_file: can't read e: it is larger than 4 MiB");
+  t.equal(withSize(4 * 2 ** 20 + 1), 'compose.yaml:1: services.web.env_file: e is larger than 4 MiB');
 });
 
 await t.test(
