@@ -250,7 +250,7 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
     group,
     clock,
   });
-  const freezer = createPodFreezer(runtime, nodeRuntime.streaming);
+  const freezer = createPodFreezer(runtime, nodeRuntime.streaming, join(options.dataDirectory, 'frozen-cgroups.json'));
   const shared = { runtime, record, group, clock };
   const localVolumes = createLocalVolumes({ ...options, ...shared, freezer, pods: () => pods.list() });
   const pods: PodManager = managePods(options, {

@@ -63,7 +63,7 @@ export function readProcessCgroup(pid: number | 'self'): Cgroup {
 export function delegatedCgroup(): Cgroup {
   return readProcessCgroup('self').flatMap((own): Cgroup => {
     if (own.version === 1) {
-      if (!own.controllers.some((one) => usedControllers.has(one))) return [];
+      if (!own.controllers.some((one) => usedControllers.has(one) || one === 'freezer')) return [];
       const outside = lineageOf(own).findLast(({ path }) => !`${path}/`.includes('.service/')) ?? own;
       return [outside, own].filter(mayManageCgroup).slice(0, 1);
     }
@@ -76,7 +76,7 @@ export function delegatedCgroup(): Cgroup {
 }
 
 /** Returns the cgroup directory and all its ancestors, starting at the root of the hierarchy. */
-function lineageOf(directory: CgroupDirectory): Cgroup {
+export function lineageOf(directory: CgroupDirectory): Cgroup {
   const { path, mountPoint } = directory;
   return path === mountPoint ? [directory] : [...lineageOf({ ...directory, path: dirname(path) }), directory];
 }

@@ -1,7 +1,17 @@
-/** Stops processes for a moment, and finds the files that they can change without a system call. */
+/**
+ * Freezes containers for a moment, and finds the files that processes can change without a system call.
+ *
+ * A container must not notice the freeze, and some take SIGCONT as the order to shut down. So one with a cgroup freezer is
+ * frozen by that, and any other is stopped with ptrace. Only a process that can't be traced gets SIGSTOP and SIGCONT.
+ */
 import { once } from 'node:events';
-import { OperatingError, markHandled } from '@flotilla/base';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { OperatingError, errorCodeOf, markHandled } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
+import { readJson, writeJson } from './atomic-file.ts';
+import { lineageOf, mayManageCgroup, readIfThere, readProcessCgroup } from './cgroup.ts';
+import { isBelow } from './machine-mounts.ts';
 import { perlProgram } from './perl/programs.ts';
 import { allPids, listProcessTrees, liveThreadOf, readProcFile } from './process-table.ts';
 import { continueProcessTrees } from './signals.ts';
@@ -10,14 +20,29 @@ import { toolEnvironment } from './tools.ts';
 const maxFreezeSeconds = 2;
 /** The watchdog needs some time to wake up on a busy machine. */
 const thawSeconds = 0.1;
+const ptraceNumbers: Readonly<Record<string, number>> = { x64: 101, arm64: 117 };
+
+export interface FrozenContainer {
+  /** The container's ID, which is part of the name of its cgroup if it has one. */
+  readonly id: string;
+  /** The PIDs that, with their descendants, make up the container. */
+  readonly roots: readonly number[];
+}
 
 /**
- * Runs `work` while processes and their descendants are stopped. A separate process stops and continues them, so they
- * run again after 2 s at most, even if this process dies or hangs. `work` is abandoned at that point.
+ * Runs `work` while containers are frozen. A separate process freezes and thaws them, so they run again after 2 s at most,
+ * even if this process dies or hangs. `work` is abandoned at that point.
+ * @param recordFile lists the frozen cgroups meanwhile, for `thawRecorded` in case both processes are killed
  * @throws OperatingError `FREEZE_EXPIRED` if the time did not suffice
  */
-export async function whileFrozen<T>(roots: readonly number[], work: () => Promise<T>): Promise<T> {
-  const args = ['-e', perlProgram('freeze'), '--', ...[maxFreezeSeconds - thawSeconds, ...roots].map(String)];
+export async function whileFrozen<T>(
+  containers: readonly FrozenContainer[],
+  recordFile: string,
+  work: () => Promise<T>,
+): Promise<T> {
+  const { freezers, roots } = chooseTargets(containers, recordFile);
+  const settings = [maxFreezeSeconds - thawSeconds, ptraceNumbers[process.arch] ?? 0];
+  const args = ['-e', perlProgram('freeze'), '--', ...[...settings, ...freezers, ...roots].map(String)];
   const watchdog = spawn('perl', args, { env: toolEnvironment(), detached: true, stdio: ['pipe', 'pipe', 'ignore'] });
   const expired = new OperatingError('FREEZE_EXPIRED', `a freeze of ${maxFreezeSeconds} s was too short`);
   const exited = once(watchdog, 'exit');
@@ -29,9 +54,53 @@ export async function whileFrozen<T>(roots: readonly number[], work: () => Promi
     watchdog.stdin.destroy();
     await exited;
     if (watchdog.signalCode !== null) continueProcessTrees(roots);
+    thawRecorded(recordFile);
   }
   if (watchdog.exitCode !== 0) throw expired;
   return await working;
+}
+
+/** Thaws the cgroups that `whileFrozen` has listed in the file, and removes the file. */
+export function thawRecorded(recordFile: string): void {
+  for (const file of readJson(recordFile, (value): value is string[] => Array.isArray(value)) ?? []) {
+    try {
+      writeFileSync(file, basename(file) === freezerFiles[1] ? 'THAWED' : '0', { flag: 'r+' });
+    } catch (error) {
+      // The container has exited, and its cgroup is gone.
+      if (!['ENOENT', 'ENODEV'].includes(errorCodeOf(error) ?? '')) throw error;
+    }
+  }
+  rmSync(recordFile, { force: true });
+}
+
+/** Returns the control files of the freezers to use, which it records, and the roots of the other containers. */
+function chooseTargets(containers: readonly FrozenContainer[], recordFile: string) {
+  const found = containers.map((container) => ({ ...container, freezer: findFreezer(container) }));
+  // A container that is paused stays so afterwards.
+  const running = found.filter(({ freezer }) => !freezer || /^(?:THAWED|0)$/m.test(readIfThere(freezer)));
+  const freezers = running.flatMap(({ freezer }) => freezer ?? []);
+  try {
+    if (freezers.length > 0) writeJson(recordFile, freezers);
+  } catch (error) {
+    if (errorCodeOf(error) !== 'ENOSPC') throw error;
+    return { freezers: [], roots: running.flatMap(({ roots }) => roots) };
+  }
+  return { freezers, roots: running.flatMap(({ freezer, roots }) => (freezer ? [] : roots)) };
+}
+
+const freezerFiles = { 1: 'freezer.state', 2: 'cgroup.freeze' } as const;
+
+/**
+ * Returns the control file of the freezer of a container's own cgroup, whose processes may be in cgroups below it. A cgroup
+ * that contains this process is never chosen, because it would freeze the watchdog too.
+ */
+function findFreezer({ id, roots: [pid] }: FrozenContainer): string | undefined {
+  const own = readProcessCgroup('self');
+  return (pid === undefined ? [] : readProcessCgroup(pid))
+    .flatMap((directory) => lineageOf(directory).find(({ path }) => basename(path).includes(id)) ?? [])
+    .filter((directory) => mayManageCgroup(directory) && !own.some(({ path }) => isBelow(path, directory.path)))
+    .map(({ path, version }) => join(path, freezerFiles[version]))
+    .find((file) => existsSync(file));
 }
 
 /** Returns the inode numbers of the files that processes or their descendants have mapped for writing. */

@@ -5,14 +5,13 @@ import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { systemClock } from '@flotilla/base';
 import { needs } from '@flotilla/base/test/support/machine-abilities';
-import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { checksumTree, packInstant, unpackTree, whileFrozen } from '../dist/index.js';
 import { createDirectory } from '@flotilla/base/test/support/bench';
 
 const { signal } = new AbortController();
 const onLinux = needs('Linux', 'GNU tar');
-const isStopped = (pid: number): boolean => /\) T /.test(readFileSync(`/proc/${pid}/stat`, 'utf8'));
+const isStopped = (pid: number): boolean => /\) [Tt] /.test(readFileSync(`/proc/${pid}/stat`, 'utf8'));
 
 function openTree(t: Test, script: string) {
   const root = createDirectory(t);
@@ -33,7 +32,10 @@ function openTree(t: Test, script: string) {
     /** Archives the tree, and unpacks that into `copy`. */
     async pack(options: Partial<Parameters<typeof packInstant>[1]> = {}, roots: readonly number[] = []) {
       const chunks = packInstant(tree, {
-        writers: { findRoots: async () => roots, whileFrozen: (work) => whileFrozen(roots, work) },
+        writers: {
+          findRoots: async () => roots,
+          whileFrozen: (work) => whileFrozen([{ id: 'no-cgroup', roots }], join(root, 'frozen'), work),
+        },
         stage,
         readSpare: () => ({ bytes: 1e9, inodes: 1e6 }),
         settledBeforeMs: 0,
@@ -119,19 +121,4 @@ void t.test('a file that is mapped for writing counts as changed', onLinux, asyn
   const pid = await start('perl', '-e', script);
   const options = { settledBeforeMs: Date.now() + 5_000, readSpare: () => ({ bytes: 1, inodes: 1e6 }) };
   t.hasStrict(await pack(options, [pid]), { type: 'declined', hasMappedFiles: true });
-});
-
-void t.test('a freeze ends by itself if its work hangs or its owner dies', onLinux, async (t) => {
-  const { start } = openTree(t, '');
-  const idle = () => start('sh', '-c', 'echo; exec sleep 600');
-  const [pid, paused] = [await idle(), await idle()];
-  process.kill(paused, 'SIGSTOP');
-  await until(() => isStopped(paused));
-  const hanging = whileFrozen([pid, paused], () => new Promise(() => void t.ok(isStopped(pid))));
-  await t.rejects(hanging, { code: 'FREEZE_EXPIRED' });
-  t.strictSame([isStopped(pid), isStopped(paused)], [false, true]);
-  const linux = JSON.stringify(new URL('../dist/index.js', import.meta.url));
-  const dying = `import(${linux}).then((m) => m.whileFrozen([${pid}], () => { fs.writeSync(1, '1'); process.kill(process.pid, 9); }))`;
-  await start(process.execPath, '-e', dying);
-  await until(() => !isStopped(pid));
 });

@@ -2,7 +2,7 @@
 import type { Pod } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { RuntimeService, StreamingService } from '@flotilla/cri';
-import { type TreeWriters, whileFrozen } from '@flotilla/linux';
+import { type TreeWriters, thawRecorded, whileFrozen } from '@flotilla/linux';
 import { podIdentityOf, podUidLabel } from '../pod/pod-identity.ts';
 
 export interface PodFreezer {
@@ -12,10 +12,13 @@ export interface PodFreezer {
   shield<T extends { readonly success: boolean }>(containerId: string, probe: () => Promise<T>): Promise<T>;
 }
 
+/** @param recordFile lists what is frozen, so that the next kubelet can thaw it after a crash */
 export function createPodFreezer(
   runtime: Pick<RuntimeService, 'listContainers'>,
   streaming: Pick<StreamingService, 'findProcesses'>,
+  recordFile: string,
 ): PodFreezer {
+  thawRecorded(recordFile);
   const probes = new Set<{ readonly containerId: string; wasFrozen: boolean }>();
   let frozenIds: readonly string[] = [];
   /** Freezes take turns, because the end of one would thaw the pods of another. */
@@ -30,12 +33,12 @@ export function createPodFreezer(
     ids.flatMap((id) => streaming.findProcesses?.({ container_id: id }) ?? []);
 
   const freeze = async <T>(ids: readonly string[], work: () => Promise<T>): Promise<T> => {
-    const roots = findRoots(ids);
-    if (ids.length > 0 && roots.length === 0)
+    const containers = ids.map((id) => ({ id, roots: findRoots([id]) }));
+    if (ids.length > 0 && containers.every(({ roots }) => roots.length === 0))
       throw new OperatingError('VOLUME_TRANSFER_FAILED', "the runtime can't freeze its pods");
     frozenIds = ids;
     for (const probe of probes) probe.wasFrozen ||= ids.includes(probe.containerId);
-    return await whileFrozen(roots, work).finally(() => (frozenIds = []));
+    return await whileFrozen(containers, recordFile, work).finally(() => (frozenIds = []));
   };
 
   return {

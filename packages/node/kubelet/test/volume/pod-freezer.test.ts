@@ -10,9 +10,13 @@ void t.test('a probe that fails during a freeze of its container is repeated aft
   const child = spawn('sleep', ['600']);
   t.teardown(() => void child.kill('SIGKILL'));
   const containers = ['db', 'web'].map((id) => ({ id, labels: { [podUidLabel]: id } }));
-  const freezer = createPodFreezer({ listContainers: async () => ({ containers }) } as never, {
-    findProcesses: () => [child.pid ?? 0],
-  });
+  const freezer = createPodFreezer(
+    { listContainers: async () => ({ containers }) } as never,
+    {
+      findProcesses: () => [child.pid ?? 0],
+    },
+    `${t.testdir()}/frozen`,
+  );
   const podsOf = (uid: string) => async () => [{ metadata: { name: uid, uid } } as Pod];
   t.equal(await freezer.findWriters(podsOf('stopped')), undefined);
   const answers: ((result: { success: boolean }) => void)[] = [];

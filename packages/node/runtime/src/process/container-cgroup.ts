@@ -75,6 +75,8 @@ export function containerCgroup(pod: Cgroup, id: string, sandbox?: PodSandboxCon
       // `cgroup.kill` exists only on cgroup v2, so on v1 each process is killed individually.
       writeCgroupFile(own, 'cgroup.kill', 1);
       for (const pid of processesInCgroup(own.filter(({ version }) => version === 1))) sendSignal(pid, 'SIGKILL');
+      // A process that cgroup v1 has frozen dies only once it is thawed.
+      writeCgroupFile(own, 'freezer.state', 'THAWED');
       return removeCgroup(own);
     },
   };
