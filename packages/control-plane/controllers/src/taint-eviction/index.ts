@@ -9,8 +9,9 @@
  * wait for the same node, where the pod may well be running.
  *
  * A pod with an identity or a single-writer claim is replaced only after a person has said that its machine is off. A
- * StatefulSet waits for its terminating pod, and so does the scheduler for a ReadWriteOncePod claim. Nothing would hold
- * back the replacement of a pod with a ReadWriteOnce claim, so such a pod is not evicted from an unreachable node.
+ * StatefulSet waits for its terminating pod, and so do a Job with `podReplacementPolicy: Failed` and the scheduler for a
+ * ReadWriteOncePod claim. Nothing would hold back the replacement of a pod with a ReadWriteOnce claim, so such a
+ * pod is not evicted from an unreachable node.
  */
 import {
   type Node,
@@ -20,12 +21,14 @@ import {
   findCondition,
   isFinished,
   isTerminating,
+  jobs,
   nodes,
   persistentVolumeClaims,
   persistentVolumes,
   pods,
   requiredNodeMatcher,
   selectorMatcher,
+  serviceLabel,
   singleWriterModeOf,
   tolerates,
 } from '@flotilla/api';
@@ -42,7 +45,7 @@ export const taintEvictionController: ControllerDefinition = {
   name: 'taint-eviction-controller',
   serviceAccount: 'node-controller',
   workers: 8,
-  reads: [nodes, pods, persistentVolumeClaims, persistentVolumes],
+  reads: [nodes, pods, jobs, persistentVolumeClaims, persistentVolumes],
   register(context) {
     const { caches, clock, enqueueOn, recorder, settings } = context;
     /** The time at which this leader first saw a pod on a node with a given taint, by pod uid and then by taint key. */
@@ -109,12 +112,17 @@ export const taintEvictionController: ControllerDefinition = {
  * may run at once.
  */
 function replacementGuardOf({ caches }: ControllerContext, pod: Pod): 'terminating' | 'staying' | undefined {
-  if (controllerOf(pod)?.kind === 'StatefulSet') return 'terminating';
+  const owner = controllerOf(pod);
+  if (owner?.kind === 'StatefulSet') return 'terminating';
   const mode = singleWriterModeOf(pod, {
     claims: caches.of(persistentVolumeClaims),
     volumes: caches.of(persistentVolumes),
   });
-  return mode && (mode === 'ReadWriteOncePod' ? 'terminating' : 'staying');
+  if (mode) return mode === 'ReadWriteOncePod' ? 'terminating' : 'staying';
+  // A service of Compose or Swarm has that policy only because its Job has a `podFailurePolicy`.
+  if (owner?.kind !== 'Job' || pod.metadata.labels?.[serviceLabel] !== undefined) return undefined;
+  const job = caches.of(jobs).get(`${pod.metadata.namespace}/${owner.name}`);
+  return job?.spec.podReplacementPolicy === 'Failed' ? 'terminating' : undefined;
 }
 
 /** Returns true if the pod's volumes, node selector or node affinity rule out every node but its own. */

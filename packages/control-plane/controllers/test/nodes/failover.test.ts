@@ -12,6 +12,7 @@ import {
   persistentVolumes,
   placeOnNode,
   pods,
+  jobs,
 } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import t, { type Test } from 'tap';
@@ -180,6 +181,23 @@ t.test(
     t.ok(isTerminating(await cluster.client.resource(pods).get(metadata)));
   },
 );
+
+for (const podReplacementPolicy of ['Failed', 'TerminatingOrFailed'])
+  t.test(`a Job's pod on an unreachable node follows the replacement policy ${podReplacementPolicy}`, async (t) => {
+    const cluster = await openCluster(t, 2);
+    const pod = { ...webDeployment().spec.template.spec, nodeName: 'n2', restartPolicy: 'Never' };
+    const at = { namespace: 'default', name: 'migrate' };
+    const spec = { podReplacementPolicy, managedBy: 'example.com/other', template: { spec: pod } };
+    const job = await cluster.client.resource(jobs).create({ apiVersion: 'batch/v1', kind: 'Job', metadata: at, spec });
+    const owner = { apiVersion: 'batch/v1', kind: 'Job', name: at.name, uid: job.metadata.uid ?? '', controller: true };
+    const metadata = { ...at, ownerReferences: [owner] };
+    await cluster.client.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec: pod });
+    await cluster.pass(1_000);
+    silence(cluster, 'n2');
+    await cluster.pass(2 * graceMs);
+    const left = (await cluster.client.resource(pods).list()).items.filter((one) => nameOf(one) === at.name);
+    t.strictSame(left.map(isTerminating), podReplacementPolicy === 'Failed' ? [true] : []);
+  });
 
 t.test("a silent node keeps the pods that can run nowhere else, but a user's taint evicts them", async (t) => {
   const cluster = await openCluster(t, 2);
