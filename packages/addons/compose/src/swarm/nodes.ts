@@ -7,11 +7,14 @@ import {
   type QualifiedName,
   type StringMap,
   internalAddressOf,
+  isFinished,
   isReady,
   nodes as nodeKind,
+  pods,
   quantityMillis,
   quantityUnits,
 } from '@flotilla/api';
+import { unlessNotFound } from '@flotilla/api-client';
 import { isRecord } from '@flotilla/base';
 import { managerLabel } from '../plan/placement.ts';
 import {
@@ -25,6 +28,7 @@ import {
   lookUp,
   hashSpecVersion,
 } from './engine-api.ts';
+import { listTasks } from './tasks.ts';
 
 interface NodeSpec {
   readonly Labels: StringMap;
@@ -37,8 +41,8 @@ export interface SwarmNode {
   readonly spec: NodeSpec;
 }
 
-/** The taint of a drained node. Unlike a cordon, it also evicts the pods of global services. */
-const drainTaint = { key: 'flotilla.dev/drained' satisfies QualifiedName, effect: 'NoExecute' };
+/** The taint of a drained node. Unlike a cordon, it also keeps the tasks of global services away. */
+const drainTaint = { key: 'flotilla.dev/drained' satisfies QualifiedName, effect: 'NoSchedule' };
 
 export async function listNodes({ client, signal }: Call): Promise<readonly SwarmNode[]> {
   const { items } = await client.resource(nodeKind).list({ signal });
@@ -93,6 +97,19 @@ function describe({ node, spec }: SwarmNode): object {
   };
 }
 
+/** Deletes the pods of Swarm's tasks. As in Docker, a drain leaves all other containers running. */
+async function stopTasksOn(call: Call, node: string): Promise<void> {
+  const { client, signal } = call;
+  for (const { pod, service } of await listTasks(call)) {
+    if (!service || pod.spec.nodeName !== node || isFinished(pod)) continue;
+    // Without this condition, a job would count the task as failed.
+    const conditions = [{ type: 'DisruptionTarget', status: 'True', reason: 'NodeDrained' }];
+    const patch = { type: 'application/strategic-merge-patch+json', body: { status: { conditions } } } as const;
+    await unlessNotFound(client.resource(pods).patch(pod.metadata, patch, { subresource: 'status', signal }));
+    await unlessNotFound(client.resource(pods).delete(pod.metadata, {}, { signal }));
+  }
+}
+
 const filters: Filters<SwarmNode> = {
   id: ({ node }, value) => node.metadata.name.startsWith(value),
   name: ({ node }, value) => node.metadata.name.startsWith(value),
@@ -126,6 +143,7 @@ export const nodes: Collection = {
     await call.client
       .resource(nodeKind)
       .patch(node.metadata, { type: 'application/merge-patch+json', body }, { signal: call.signal });
+    if (Availability === 'drain') await stopTasksOn(call, node.metadata.name);
     return {};
   },
 };

@@ -4,7 +4,8 @@
  */
 import { hostname } from 'node:os';
 import t from 'tap';
-import { type Node, configMaps, forbidden, nodes, secrets } from '@flotilla/api';
+import { type Node, configMaps, forbidden, nodes, pods, secrets, serviceLabel } from '@flotilla/api';
+import { stackServices } from '@flotilla/compose';
 import { lookUp } from '../../dist/swarm/engine-api.js';
 import { createdAt, dockerId, serviceSpec, startEngine } from '../support/engine.ts';
 import { node, spec } from '../support/objects.ts';
@@ -191,7 +192,7 @@ await t.test(
     };
     const stale = (await get<Versioned>('/nodes/n1')).Version.Index;
     const cases = [
-      ['drain', true, [reserved, { key: 'flotilla.dev/drained', effect: 'NoExecute' }]],
+      ['drain', true, [reserved, { key: 'flotilla.dev/drained', effect: 'NoSchedule' }]],
       ['pause', true, [reserved]],
       ['active', false, [reserved]],
     ] as const;
@@ -348,3 +349,26 @@ await t.test(
     }
   },
 );
+
+await t.test("draining a node deletes the pods of Swarm's tasks on it, and no others", async (t) => {
+  const { api, call, get } = await startEngine(t);
+  await api.resource(nodes).create(node('n1', manager));
+  await call('POST /services/create', serviceSpec('web'));
+  const [{ namespace = '' } = {}] = (await api.resource(stackServices).list()).items.map(({ metadata }) => metadata);
+  const placed = [
+    ['task', 'web', 'n1'],
+    ['elsewhere', 'web', 'n2'],
+    ['of-compose', 'db', 'n1'],
+  ] as const;
+  for (const [name, service, nodeName] of placed) {
+    const metadata = { namespace, name, labels: { [serviceLabel]: service } };
+    const spec = { nodeName, terminationGracePeriodSeconds: 0, containers: [{ name: 'main', image: 'web' }] };
+    await api.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec });
+  }
+  const { Version, Spec } = await get<Versioned>('/nodes/n1');
+  await call(`POST /nodes/n1/update?version=${Version.Index}`, { ...Spec, Availability: 'drain' });
+  t.strictSame((await api.resource(pods).list()).items.map(({ metadata }) => metadata.name).sort(), [
+    'elsewhere',
+    'of-compose',
+  ]);
+});
