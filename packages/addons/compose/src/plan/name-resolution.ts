@@ -6,6 +6,7 @@
  * other services' names and addresses into an annotation on the service's headless Service, and the kubelet copies them
  * into /etc/hosts.
  */
+import { slotLabel } from '../stack-service/names.ts';
 import {
   type DockerOptions,
   type HostEntry,
@@ -128,14 +129,19 @@ function* listNeighbors({ namespace = '', name, spec, cluster }: Subject, { serv
     for (const { service, aliases } of sources) {
       if (!aliases || isOwn(service)) continue;
       const { clusterIP, clusterIPs = [] } = service.spec;
-      for (const [index, address] of (clusterIP === 'None' ? addressesOfPods(podsOf(service)) : clusterIPs).entries())
+      for (const [index, address] of (clusterIP === 'None'
+        ? addressesOfPods(service, podsOf(service))
+        : clusterIPs
+      ).entries())
         for (const alias of aliases) yield { name: alias.replace(/#$/, String(index + 1)), address, network };
     }
   }
 }
 
-function addressesOfPods(pods: readonly Pod[]): readonly string[] {
-  const running = pods.filter((pod) => !isFinished(pod) && !isTerminating(pod));
+function addressesOfPods({ spec }: Service, pods: readonly Pod[]): readonly string[] {
+  const slot = spec.selector?.[slotLabel];
+  const selected = slot === undefined ? pods : pods.filter(({ metadata }) => metadata.labels?.[slotLabel] === slot);
+  const running = selected.filter((pod) => !isFinished(pod) && !isTerminating(pod));
   return running.flatMap(({ status }) => status?.podIP || []).sort();
 }
 

@@ -17,8 +17,9 @@ import {
   encodeDockerServiceOptions,
 } from '@flotilla/api';
 import { isLoopbackAddress } from '@flotilla/base';
-import { networkLabel, shortHash } from '../stack-service/names.ts';
+import { networkLabel, shortHash, slotLabel } from '../stack-service/names.ts';
 import type { NetworkAttachment, PublishedPort, Task } from '../stack-service/stack-service.ts';
+import { hasWorkloadPerReplica, numberedSlots } from './retention.ts';
 import { type Subject, isGlobal, serviceObjectMetadata, serviceSelector } from './subject.ts';
 
 export const publishedSuffix = '-published';
@@ -88,6 +89,7 @@ export function networkObjects(
     // could resolve the Compose service's name to a replica's address.
     ...virtualIpServices(subject),
     headlessService(subject, options),
+    ...replicaServices(subject),
     ...(fixed.length > 0
       ? [publishedService(subject, publishedSuffix, { ...balancer, ports: fixed.map(servicePort) })]
       : []),
@@ -126,16 +128,41 @@ export function aliasesOf({ name, spec: { task, oneOff } }: Subject): readonly {
 }
 
 export function headlessService(subject: Subject, options: DockerServiceOptions = {}): Service {
-  const { replicaName, task } = subject.spec;
-  const networks = networkAttachmentsOf(task);
+  const networks = networkAttachmentsOf(subject.spec.task);
   const aliases = aliasesOf(subject).flatMap(({ alias, network }) => [
     ...(hasVirtualIp(subject) ? [] : [`${alias}.${network}`]),
     `tasks.${alias}.${network}`,
     `${alias}.${ownNetworkOf(subject)}`,
   ]);
-  const numbered = replicaName ? searchedNetworks(subject).map((name) => `${replicaName.toLowerCase()}-#.${name}`) : [];
+  const numbered = hasReplicaServices(subject) ? [] : replicaAliases(subject, '#');
   const spec = { clusterIP: 'None', ...ipFamilyFields(networks) };
   return namedService(subject, { suffix: '', aliases: [...aliases, ...numbered], options, spec });
+}
+
+function replicaAliases(subject: Subject, number: string): readonly string[] {
+  const { replicaName } = subject.spec;
+  return replicaName ? searchedNetworks(subject).map((name) => `${replicaName.toLowerCase()}-${number}.${name}`) : [];
+}
+
+/** True if the service has several replicas that keep their numbers. DNS can only number addresses by their order. */
+function hasReplicaServices(subject: Subject): boolean {
+  const { replicaName, replicas = 1 } = subject.spec;
+  return replicaName !== undefined && replicas > 1 && !isGlobal(subject.spec) && hasWorkloadPerReplica(subject);
+}
+
+/** Returns a headless Service for each replica, so that `shop-web-2` is the replica of that name in `compose ps`. */
+function replicaServices(subject: Subject): readonly Service[] {
+  const networks = networkAttachmentsOf(subject.spec.task);
+  if (!hasReplicaServices(subject) || networks.length === 0) return [];
+  return numberedSlots(subject.spec).map((slot) => {
+    const service = namedService(subject, {
+      suffix: `-dns-${slot}`,
+      aliases: replicaAliases(subject, slot),
+      options: {},
+      spec: { clusterIP: 'None', ...ipFamilyFields(networks) },
+    });
+    return { ...service, spec: { ...service.spec, selector: { ...service.spec.selector, [slotLabel]: slot } } };
+  });
 }
 
 function ipFamilyFields(networks: readonly NetworkAttachment[]): Pick<Service['spec'], 'ipFamilyPolicy'> {

@@ -7,9 +7,9 @@
 import { type KubeObject, dockerOptionsOf } from '@flotilla/api';
 import { slotLabel } from '../stack-service/names.ts';
 import type { Census, Sightings } from './replicas.ts';
-import { hashReplicaId } from './retention.ts';
+import { hashReplicaId, hasWorkloadPerReplica } from './retention.ts';
 import type { Subject } from './subject.ts';
-import { type Pace, type Workload, planUpdateBatches, hasWorkloadPerReplica, buildWorkloads } from './workloads.ts';
+import { type Pace, type Workload, planUpdateBatches, buildWorkloads } from './workloads.ts';
 
 export interface Replacement {
   /** The workloads to create or update now. */

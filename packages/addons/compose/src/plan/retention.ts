@@ -29,7 +29,7 @@ import type {
   StackServiceSpec,
   StackServiceStatus,
 } from '../stack-service/stack-service.ts';
-import { type Subject, type VolumeRecord, isGlobal, isJob } from './subject.ts';
+import { type Subject, type VolumeRecord, isGlobal, isJob, canEndForGood } from './subject.ts';
 import { inheritVolumes, inheritedMounts } from './volumes-from.ts';
 
 /**
@@ -45,6 +45,15 @@ const everyNodeSlot = 'node';
  */
 export function decideRetention(spec: StackServiceSpec): Retention | undefined {
   return isJob(spec) || spec.oneOff?.removeAfterSeconds !== undefined ? undefined : spec.task.retention;
+}
+
+/**
+ * Returns true if each replica has a separate Job or Deployment. In that case `planReplacement` performs the rolling
+ * update.
+ */
+export function hasWorkloadPerReplica(subject: Subject): boolean {
+  const { spec } = subject;
+  return canEndForGood(spec) ? !isJob(spec) : !isGlobal(spec) && decideRetention(spec) !== undefined;
 }
 
 type VolumeSubject = Pick<Subject, 'spec' | 'volumes'>;

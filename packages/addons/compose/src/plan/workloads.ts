@@ -11,13 +11,12 @@ import type { UpdatePolicy } from '../stack-service/stack-service.ts';
 import { findHostPorts } from './network.ts';
 import { nodeTerm } from './placement.ts';
 import { buildPodTemplate, hashReplicaRevision } from './pod-template.ts';
-import { anonymousTargets, decideRetention, hashReplicaId, numberedSlots } from './retention.ts';
+import { anonymousTargets, decideRetention, hashReplicaId, numberedSlots, hasWorkloadPerReplica } from './retention.ts';
 import {
   type Subject,
   canEndForGood,
   findRestartLimit,
   isGlobal,
-  isJob,
   serviceObjectMetadata,
   serviceSelector,
 } from './subject.ts';
@@ -36,15 +35,6 @@ export interface Pace {
 }
 
 const unlimited = 2 ** 31 - 1;
-
-/**
- * Returns true if each replica has a separate Job or Deployment. In that case `planReplacement` performs the rolling
- * update.
- */
-export function hasWorkloadPerReplica(subject: Subject): boolean {
-  const { spec } = subject;
-  return canEndForGood(spec) ? !isJob(spec) : !isGlobal(spec) && decideRetention(spec) !== undefined;
-}
 
 /** Returns the ID ("slot") of each replica, or undefined if one workload runs all replicas. */
 export function replicaSlots(subject: Subject): readonly string[] | undefined {

@@ -82,6 +82,21 @@ await t.test(
   },
 );
 
+await t.test('the name of a replica that keeps its number resolves to that replica alone', async (t) => {
+  const task = { networks: back, retention: { containerId: 'a', volumesId: 'b' } };
+  const named = networkObjects(subject(spec(task, { replicas: 2, replicaName: 'shop-web' })))
+    .filter((object): object is Service => object.kind === 'Service')
+    .flatMap(({ metadata, spec: { selector } }) =>
+      (dockerServiceOptionsOf({ metadata })?.aliases ?? [])
+        .filter((alias) => /^shop-web-.*back$/.test(alias))
+        .map((alias) => [alias, selector?.['compose.flotilla.dev/slot']]),
+    );
+  t.strictSame(named, [
+    ['shop-web-1.back', '1'],
+    ['shop-web-2.back', '2'],
+  ]);
+});
+
 await t.test(
   'a service with custom name servers gets the names of the services on its networks as /etc/hosts entries',
   async (t) => {

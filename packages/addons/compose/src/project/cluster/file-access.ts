@@ -3,6 +3,7 @@
  * image, volumes and writable layer. Only one pod can use a writable layer at a time, so any command that starts the
  * service must first delete the temporary pod.
  */
+import { hasWorkloadPerReplica } from '../../plan/retention.ts';
 import {
   type Label,
   type Pod,
@@ -17,7 +18,6 @@ import { unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, sleep, systemClock } from '@flotilla/base';
 import { buildPodTemplate } from '../../plan/pod-template.ts';
 import { isGlobal } from '../../plan/subject.ts';
-import { hasWorkloadPerReplica } from '../../plan/workloads.ts';
 import { slotLabel } from '../../stack-service/names.ts';
 import type { StackService } from '../../stack-service/stack-service.ts';
 import type { ServiceState, Site } from './project-state.ts';
