@@ -113,3 +113,9 @@ void t.test(
     );
   },
 );
+
+void t.test('execInPod accepts an exit status of 4 MiB, and no more', async (t) => {
+  const withStatus = (bytes: number) => exec(t, reply(`\x03${'{"status":"Success"}'.padEnd(bytes)}`));
+  t.equal(await withStatus(4 << 20), 0);
+  await t.rejects(withStatus((4 << 20) + 1), { message: /too large/ });
+});

@@ -65,6 +65,13 @@ t.test('readLogLines yields fragments of a log that never contains a newline', a
   const lines = readLogLines(endless);
   t.match((await lines.next()).value, { isEnded: false });
   await lines.return();
+  for (const [length, pieces] of [
+    [1 << 20, 1],
+    [(1 << 20) + 1, 2],
+  ] as const) {
+    const log = Readable.from([Buffer.alloc(length, 'x'), Buffer.from('\n')], { objectMode: false, highWaterMark: 0 });
+    t.equal((await Readable.from(readLogLines(log)).toArray()).length, pieces, `a line of ${length} bytes`);
+  }
 });
 
 t.test(

@@ -60,6 +60,30 @@ t.test(
   },
 );
 
+/** Serves an image without layers, whose documents are padded to the given sizes. */
+function serveImage(t: Test, sizes: Partial<Record<'manifest' | 'config' | 'token' | 'surplus', number>>) {
+  const padded = (value: object, size = 0): string => JSON.stringify(value).padEnd(size);
+  const config = padded({ os: 'linux', architecture: 'amd64', rootfs: { type: 'layers', diff_ids: [] } }, sizes.config);
+  const digest = `sha256:${createHash('sha256').update(config).digest('hex')}`;
+  const descriptor = { mediaType: 'application/vnd.oci.image.config.v1+json', digest, size: config.length };
+  return serve(t, ({ url = '', headers }, response) => {
+    if (url.startsWith('/token')) return void response.end(padded({ token: 'a' }, sizes.token));
+    if (!headers.authorization)
+      return void response.writeHead(401, { 'www-authenticate': `Bearer realm="http://${headers.host}/token"` }).end();
+    if (url.includes('/blobs/')) return void response.end(config + ' '.repeat(sizes.surplus ?? 0));
+    response.end(padded({ schemaVersion: 2, config: descriptor, layers: [] }, sizes.manifest));
+  });
+}
+
+t.test("a registry's documents are accepted up to their limits, and refused one byte above", async (t) => {
+  const limits = { manifest: 4 << 20, config: 4 << 20, token: 256 << 10, surplus: 0 };
+  for (const [document, limit] of Object.entries(limits)) {
+    await t.resolves(openLibrary(t)(await serveImage(t, { [document]: limit })), document);
+    const above = openLibrary(t)(await serveImage(t, { [document]: limit + 1 }));
+    await t.rejects(above, { message: /too large|larger than|more than|longer than/ }, document);
+  }
+});
+
 t.test('an image pull rejects an oversized config before fetching it', async (t) => {
   const config = {
     mediaType: 'application/vnd.oci.image.config.v1+json',
@@ -86,12 +110,15 @@ t.test(
       response.write('{');
       progress.dispatchEvent(new Event('stalled'));
     });
-    const hurried: Clock = { ...systemClock, after: (ms, ...rest) => systemClock.after(ms === 100 ? 0 : ms, ...rest) };
+    let waitedMs = 0;
+    const hurry = (ms: number): number => (ms === 100 ? ((waitedMs += ms), 0) : ms);
+    const hurried: Clock = { ...systemClock, after: (ms, ...rest) => systemClock.after(hurry(ms), ...rest) };
     const pull = openLibrary(t, hurried);
     const giveUp = new AbortController();
     const stalled = pull(stalling, giveUp.signal);
     await once(progress, 'stalled');
     t.equal(await pull(honest), digest);
+    t.equal(waitedMs, 60_000);
     giveUp.abort();
     await t.rejects(stalled, { name: 'AbortError' });
   },
@@ -122,7 +149,8 @@ t.test('a zstd layer is decompressed no faster than it is read, and with a bound
   t.ok(grown < 32 << 20, `${grown} bytes for the beginning of 512 MiB`);
   await bomb.return?.();
 
-  const greedy = readArchive(writeZstdRuns(t, { blocks: 2, windowLog: 30 }));
+  t.equal((await readBytes(readArchive(writeZstdRuns(t, { blocks: 2, windowLog: 27 })), 8 << 20)).length, 2 << 17);
+  const greedy = readArchive(writeZstdRuns(t, { blocks: 2, windowLog: 28 }));
   await t.rejects(readBytes(greedy, 8 << 20), { message: /window of over 128 MiB/ });
 });
 

@@ -171,14 +171,17 @@ t.test('writableLayer reports zero usage for a container that containerd has not
 });
 
 t.test(
-  'execSync on containerd truncates each output stream at 64 KiB, while other responses may be much larger',
+  'execSync on containerd truncates each output stream at 64 KiB, while other responses may have 16 MiB',
   async (t) => {
     const { answers, containers } = await open(t);
     answers.ExecSync = () => ({ stdout: Buffer.alloc(100_000), stderr: Buffer.from('oops'), exit_code: 4 });
     const { stdout, stderr, exit_code: code } = await containers.execSync({ ...container, cmd: ['probe'], timeout: 0 });
     t.strictSame([stdout.length, Buffer.from(stderr).toString(), code], [65_536, 'oops', 4]);
-    answers.Version = () => ({ version: 'x'.repeat(5 << 20) });
-    t.equal((await containers.version()).version.length, 5 << 20);
+    // The field's tag and length take five bytes of the message.
+    answers.Version = () => ({ version: 'x'.repeat((16 << 20) - 5) });
+    t.equal((await containers.version()).version.length, (16 << 20) - 5);
+    answers.Version = () => ({ version: 'x'.repeat((16 << 20) - 4) });
+    await t.rejects(containers.version(), { message: /larger than max/ });
   },
 );
 
