@@ -143,7 +143,7 @@ export interface PodSandboxConfig {
 
 /**
  * An annotation that a sandbox has, with the value `true`, if its pod has pod-level resources. Without the annotation,
- * the sandbox's memory limit and CPU weight follow the sum over its containers. This is our addition to CRI.
+ * the sandbox's memory limit follows the sum over its containers. This is our addition to CRI.
  */
 export const sharedLimitsAnnotation = 'flotilla.pod.shares-limits';
 

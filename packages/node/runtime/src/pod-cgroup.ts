@@ -46,8 +46,8 @@ export function writeLimits(pod: Cgroup, limits: Limits): void {
  */
 export function podLimits(config: PodSandboxConfig, maxPids: number): Limits {
   const resources = config.linux?.resources ?? {};
-  const { memory_limit_in_bytes: bytes = 0 } = resources;
-  const withOverhead = { memory_limit_in_bytes: bytes > 0 ? bytes + overheadBytes : 0 };
+  const { memory_limit_in_bytes: bytes = 0, cpu_shares = 0 } = resources;
+  const withOverhead = { cpu_shares, memory_limit_in_bytes: bytes > 0 ? bytes + overheadBytes : 0 };
   return [
     ['pids.max', Number.isFinite(maxPids) ? maxPids : 'max'],
     ...podLevelLimits(sharesLimits(config) ? resources : withOverhead),
@@ -70,7 +70,10 @@ export function podLevelLimits(resources: LinuxContainerResources): Limits {
   ];
 }
 
-/** Converts cgroup v1 CPU shares (2 to 262144) to a cgroup v2 CPU weight (1 to 10000). */
+/**
+ * Converts cgroup v1 CPU shares (2 to 262144) to a cgroup v2 CPU weight (1 to 10000) linearly, as Kubernetes' kubelet does
+ * for a pod. runc uses a curve for containers since 1.3.2, so a pod's weight can't be derived from its containers'.
+ */
 export function weightOf(shares: number): number {
   return 1 + Math.floor(((shares - 2) * (maxCpuWeight - 1)) / (maxCpuShares - 2));
 }
@@ -87,8 +90,7 @@ export function limitableResources(controllers: readonly string[]): readonly str
 }
 
 /**
- * Returns the pod's cgroup settings after one of its containers has started or been resized. The pod's CPU weight is
- * the sum of its containers' weights, because weights apply only among sibling cgroups. Its memory limit is raised to
+ * Returns the pod's cgroup settings after one of its containers has started or been resized. Its memory limit is raised to
  * cover the containers' limits. A pod with pod-level resources keeps its settings.
  */
 export function fittedLimits(pod: Cgroup, sandbox?: Sandbox): Limits {
@@ -99,13 +101,9 @@ export function fittedLimits(pod: Cgroup, sandbox?: Sandbox): Limits {
       .map((container) => Number(readCgroupFile(container, file)))
       .filter((value) => isLimit(value))
       .reduce((total, value) => total + value, 0);
-  const weights = Object.entries({ 'cpu.shares': maxCpuShares, 'cpu.weight': maxCpuWeight })
-    .map(([file, max]) => [file, Math.min(max, sumOf(file))] as const)
-    .filter(([, weight]) => weight > 0);
-  const memory = memoryFiles
+  return memoryFiles
     .map((file) => [file, sumOf(file) + overheadBytes] as const)
     .filter(([file, bytes]) => bytes > Number(readCgroupFile(pod, file) || Infinity));
-  return [...weights, ...memory];
 }
 
 /** Runs an operation on a pod's cgroup, and records its duration in a metric. */

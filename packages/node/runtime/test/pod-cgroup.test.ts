@@ -38,29 +38,24 @@ t.test("podLimits sets a process limit, and a memory limit that is 16 MiB above 
   ]);
 });
 
-t.test(
-  "fittedLimits gives a pod the sum of its containers' CPU weights, and never lowers its memory limit",
-  async (t) => {
-    const cases = [
-      [{}, []],
-      [{ 'a/cpu.weight': '10', 'b/cpu.weight': '29' }, [['cpu.weight', 39]]],
-      [{ 'a/cpu.weight': '9000', 'b/cpu.weight': '9000' }, [['cpu.weight', 10_000]]],
-      [{ 'a/cpu.shares': '262144', 'b/cpu.shares': '2' }, [['cpu.shares', 262_144]]],
-      [
-        { 'memory.max': '16777245', 'a/memory.max': '10', 'b/memory.max': '20', 'c/memory.max': 'max' },
-        [['memory.max', 16_777_246]],
-      ],
-      [{ 'memory.max': '16777246', 'a/memory.max': '30' }, []],
-      [{ 'memory.max': 'max', 'a/memory.max': '30' }, []],
-      [
-        { 'memory.limit_in_bytes': '1', 'a/memory.limit_in_bytes': '9223372036854771712' },
-        [['memory.limit_in_bytes', 16_777_216]],
-      ],
-    ] as const;
-    for (const [files, expected] of cases)
-      t.strictSame(fittedLimits(plainCgroup(directoryWith(t, files))), expected, JSON.stringify(files));
-  },
-);
+t.test("fittedLimits leaves a pod's CPU weight alone, and never lowers its memory limit", async (t) => {
+  const cases = [
+    [{}, []],
+    [{ 'a/cpu.weight': '100', 'b/cpu.shares': '2' }, []],
+    [
+      { 'memory.max': '16777245', 'a/memory.max': '10', 'b/memory.max': '20', 'c/memory.max': 'max' },
+      [['memory.max', 16_777_246]],
+    ],
+    [{ 'memory.max': '16777246', 'a/memory.max': '30' }, []],
+    [{ 'memory.max': 'max', 'a/memory.max': '30' }, []],
+    [
+      { 'memory.limit_in_bytes': '1', 'a/memory.limit_in_bytes': '9223372036854771712' },
+      [['memory.limit_in_bytes', 16_777_216]],
+    ],
+  ] as const;
+  for (const [files, expected] of cases)
+    t.strictSame(fittedLimits(plainCgroup(directoryWith(t, files))), expected, JSON.stringify(files));
+});
 
 t.test("a container's resources are written to the control files of both cgroup v1 and v2", async (t) => {
   const v1 = [
@@ -93,7 +88,7 @@ t.test("a container's resources are written to the control files of both cgroup 
   }
   const pod = directoryWith(t, emptyFiles('cpu.weight', 'c1/cpu.weight'));
   for (const id of ['c1', 'c2']) containerCgroup(plainCgroup(pod), id).limit({ cpu_shares: 1024 });
-  t.strictSame([readFiles(pod), existsSync(join(pod, 'c2'))], [{ 'cpu.weight': '39' }, true]);
+  t.strictSame([readFiles(pod), existsSync(join(pod, 'c2'))], [{ 'cpu.weight': '' }, true]);
 });
 
 t.test(
@@ -225,5 +220,18 @@ t.test('a pod with pod-level resources gets exactly those, whatever its containe
     'cpu.shares': 2,
     'cpu.weight': 1,
   });
-  t.strictSame(fittedLimits(plainCgroup(directoryWith(t, { 'a/cpu.weight': '10' })), config), []);
+  t.strictSame(fittedLimits(plainCgroup(directoryWith(t, { 'memory.max': '1', 'a/memory.max': '9' })), config), []);
+});
+
+t.test("a pod gets the CPU weight that Kubernetes' kubelet gives it", async (t) => {
+  for (const [shares, weight] of [
+    [2, 1],
+    [102, 4],
+    [1024, 39],
+    [4096, 157],
+    [999_999, 10_000],
+  ] as const) {
+    const limits = podLimits(podConfig({ linux: { resources: { cpu_shares: shares } } }), 1);
+    t.equal(Object.fromEntries(limits)['cpu.weight'], weight);
+  }
 });

@@ -168,8 +168,8 @@ await t.test(
       isV1 ? ['-1', '2048', '33554432'] : ['max 100000', '79', '33554432'],
     );
     test.same(
-      [weight, 'pids.max', memory].map((file) => read(pod, file)),
-      [read(cgroup, weight), '4096', String(48 << 20)],
+      ['pids.max', memory].map((file) => read(pod, file)),
+      ['4096', String(48 << 20)],
     );
     await containers.execSync({ container_id: id, cmd: ['touch', '/dev/shm/stop'], timeout: 0 });
     const ended = await until(async () => {

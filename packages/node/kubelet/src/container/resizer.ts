@@ -13,7 +13,7 @@ import type { PodFailure } from '../pod/pod-events.ts';
 import { hasPodLevelResources, podSize, withPodLimits } from '../pod/pod-limits.ts';
 import { isStatic } from '../pod/pod-source.ts';
 import { findContainer } from '../pod/pod-spec.ts';
-import { linuxResources } from './config/linux-resources.ts';
+import { linuxResources, podCpuShares } from './config/linux-resources.ts';
 import { reportedGrant, resizable, withGrantedResources } from './granted-resources.ts';
 import { type ContainerView, type PodView, readySandbox } from '../pod/pod-view.ts';
 import type { ResizeCondition } from '../status/pod-status.ts';
@@ -107,6 +107,8 @@ export function createResizer(firstSeen: Pod, options: ResizerOptions): Resizer 
     for (const change of changes.filter((one) => !toRestart.includes(one))) await resizeContainer(change).catch(fail);
     if (!condition && toRestart.length === 0) {
       await limitPod(pod, view, linuxResources(wanted));
+      if (sandbox && !hasPodLevelResources(pod) && !deepEqual(podCpuShares(size), podCpuShares(wanted)))
+        await runtime.updatePodSandboxResources({ pod_sandbox_id: sandbox.id, resources: podCpuShares(wanted) });
       size = wanted;
     }
     return toRestart.map((change) => change.view);

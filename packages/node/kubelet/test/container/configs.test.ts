@@ -138,7 +138,7 @@ t.test('a sandbox gets the identity, namespaces, ports, names and limits of its 
     [{ main }, { linux: { resources: { memory_limit_in_bytes: 100, cpu_quota: undefined } } }],
     [
       { main, initContainers: [{}] },
-      { has_several_containers: true, linux: { resources: {} } },
+      { has_several_containers: true, linux: { resources: { cpu_shares: 2, memory_limit_in_bytes: undefined } } },
     ],
     [
       {

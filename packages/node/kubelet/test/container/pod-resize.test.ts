@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { type ResourceList, findCondition, nodes, pods, quantityUnits } from '@flotilla/api';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { computeOomScoreAdjustment } from '../../dist/container/config/linux-resources.js';
+import { computeOomScoreAdjustment, podLinuxResources } from '../../dist/container/config/linux-resources.js';
 import { createResizer } from '../../dist/container/resizer.js';
 import { withPodLimits, withoutPodLimits } from '../../dist/pod/pod-limits.js';
 import { call, checkFields } from '../support/expectations.ts';
@@ -127,4 +127,16 @@ t.test('a pod whose resize is deferred keeps its pod-level limits', async (t) =>
   const pod = limitedTo({ cpu: '4', memory: '900' });
   await resizer.run(pod, viewOf());
   t.strictSame(resizer.granted(pod).spec, limitedTo(before).spec);
+});
+
+t.test("a pod's CPU shares follow from its whole request, also after a resize", async (t) => {
+  const f = new Fixture(t);
+  const requesting = (cpu: string) =>
+    podWith({
+      main: { resources: { requests: { cpu } } },
+      initContainers: [{ resources: { requests: { cpu: '1' } } }],
+    });
+  t.strictSame(podLinuxResources(requesting('100m')), { cpu_shares: 1024 });
+  await openResizer(f, requesting('100m')).run(requesting('2'), viewOf());
+  checkFields(t, f.takeCalls(), [call('pod', { resources: { cpu_shares: 2048 } })]);
 });

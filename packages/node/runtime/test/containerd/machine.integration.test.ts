@@ -60,12 +60,13 @@ t.test(
     const node = await server.open({ podMaxPids: 100 });
     const config = podConfig({
       log_directory: server.directory,
-      linux: { resources: { memory_limit_in_bytes: 16 << 20 } },
+      linux: { resources: { memory_limit_in_bytes: 16 << 20, cpu_shares: 1024 } },
     });
     t.hasStrict(await node.containers.runPodSandbox({ config }), pod);
-    t.strictSame(readFiles(cgroup), { 'pids.max': '100', 'memory.max': '33554432', 'cpu.weight': '' });
+    t.strictSame(readFiles(cgroup), { 'pids.max': '100', 'memory.max': '33554432', 'cpu.weight': '39' });
     await create(node, server);
-    writeFiles(join(cgroup, 'c1'), { 'cpu.weight': '39', 'cgroup.procs': '41\n42\n' });
+    // This is the weight that runc 1.3.2 gives to 1024 shares.
+    writeFiles(join(cgroup, 'c1'), { 'cpu.weight': '100', 'cgroup.procs': '41\n42\n' });
     await node.containers.startContainer(container);
     t.strictSame([readFiles(cgroup)['cpu.weight'], node.stats.processesOf(container)], ['39', [41, 42]]);
 

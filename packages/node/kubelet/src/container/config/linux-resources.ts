@@ -43,9 +43,16 @@ export function linuxResources({ limits = {}, requests = {} }: ResourceRequireme
   };
 }
 
-/** Returns the settings of a pod's cgroup. Without pod-level resources, that is only the memory limit. */
+/** Returns the settings of a pod's cgroup. Without pod-level resources, these are only its CPU weight and memory limit. */
 export function podLinuxResources(pod: Pod): LinuxContainerResources {
-  return hasPodLevelResources(pod) ? linuxResources(podSize(pod)) : podMemoryLimit(pod);
+  return hasPodLevelResources(pod)
+    ? linuxResources(podSize(pod))
+    : { ...podCpuShares(podSize(pod)), ...podMemoryLimit(pod) };
+}
+
+/** Returns the CPU shares of a pod of this size. As in Kubernetes, they follow from the request of the whole pod. */
+export function podCpuShares({ requests }: ResourceRequirements): LinuxContainerResources {
+  return linuxResources({ ...(requests && { requests }) });
 }
 
 /** Returns the pod-level memory limit. A pod has such a limit only if each of its containers has a memory limit. */
