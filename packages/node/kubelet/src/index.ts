@@ -36,3 +36,4 @@ export { keepNodeLease } from './node/node-lease.ts';
 export { allowedSysctlsProblem } from './container/config/sysctls.ts';
 export { removeLogsOfKubelet } from './pod/pod-logs.ts';
 export { csiRecordsIn } from './csi/layout.ts';
+export { removeStandardPaths } from './volume/standard-paths.ts';

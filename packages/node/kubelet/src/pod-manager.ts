@@ -7,6 +7,7 @@ import { type Container, type Node, type Pod } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { endAll, errorMessageOf, systemRandomness, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
+import { isRootOfMachine } from '@flotilla/linux';
 import type { PodAdmission } from './admission/admission.ts';
 import { portClashes } from './admission/port-clash.ts';
 import { createFieldChecks } from './admission/unsupported-fields.ts';
@@ -46,6 +47,7 @@ import type { PodFreezer } from './volume/pod-freezer.ts';
 import type { LocalMounts } from './volume/local-mounts.ts';
 import type { NodeDirectories } from './volume/node-directories.ts';
 import { openPodDirectories } from './volume/pod-directories.ts';
+import { type StandardPaths, createStandardPaths } from './volume/standard-paths.ts';
 import { createPodVolumes } from './volume/pod-volumes.ts';
 import { createPodCertificates } from './volume/projected/pod-certificates.ts';
 import { createTrustBundles } from './volume/projected/trust-bundles.ts';
@@ -66,6 +68,8 @@ export interface PodManagerOptions {
   /** The CIDRs of all pods in the cluster. Empty if the kubelet does not know them. */
   readonly podCidrs: readonly string[];
   readonly podsDirectory: string;
+  /** The directory that CSI and DRA drivers call the kubelet directory. */
+  readonly driversDirectory: string;
   readonly logsDirectory: string;
   readonly logs: PodLogs;
   readonly nodeDirectories: NodeDirectories;
@@ -113,18 +117,24 @@ export interface PodManager {
   stopAllPods(specs: readonly Pod[], kill: AbortSignal): Promise<void>;
 }
 
+function openDirectories(options: PodManagerOptions, listPods: () => readonly Pod[]): StandardPaths {
+  const { plainProcesses, fileOwners } = options.nodeRuntime;
+  const isPassable = plainProcesses !== undefined && fileOwners !== undefined;
+  const directories = openPodDirectories({ onDisk: options.podsDirectory, isPassable });
+  return createStandardPaths({ ...options, directories, canMount: !plainProcesses && isRootOfMachine(), listPods });
+}
+
 export function createPodManager(options: PodManagerOptions): PodManager {
-  const { nodeRuntime, client, node, podsDirectory, logs, admission, recordEvent, clock, logger } = options;
-  const { containers: runtime, streaming, dial, images, fileOwners, plainProcesses } = nodeRuntime;
+  const { nodeRuntime, client, node, logs, admission, recordEvent, clock, logger } = options;
+  const { containers: runtime, streaming, dial, images, plainProcesses } = nodeRuntime;
   const { nodeName } = node;
   const { csi, devices, claims } = options;
 
-  const isPassable = plainProcesses !== undefined && fileOwners !== undefined;
-  const directories = openPodDirectories({ onDisk: podsDirectory, isPassable });
   const statuses = createStatusManager({ client, logger });
   const services = createServiceCache({ client, clock, logger });
   const configWatches = createConfigWatches({ client, clock, logger });
   const listPods = (): readonly Pod[] => dispatcher.list();
+  const { directories, ...standardPaths } = openDirectories(options, listPods);
   const isTenantPod = async (pod: Pod, signal: AbortSignal): Promise<boolean> =>
     (await readEnforcedLevel(client, pod, signal)) !== undefined;
   const replicas = openReplicas({
@@ -144,7 +154,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
   const forConfigs = { ...options, runtime, services, plainProcesses, listPods, isTenantPod };
   const configs = createRuntimeConfigs({ ...forConfigs, replicas });
   const shared = { listPods, directories, replicas, services, configWatches, configs, targets, runHook, createStops };
-  const createParts = podPartsFactory(options, shared);
+  const createParts = podPartsFactory(options, { ...shared, standardPaths });
   const pullsImages = images !== undefined;
   const createWorker = (pod: Pod): PodWorker =>
     new PodWorker(pod, {
@@ -219,6 +229,7 @@ interface SharedParts {
   readonly listPods: () => readonly Pod[];
   readonly replicas: Replicas;
   readonly directories: ReturnType<typeof openPodDirectories>;
+  readonly standardPaths: Omit<StandardPaths, 'directories'>;
   readonly services: ReturnType<typeof createServiceCache>;
   readonly configWatches: ReturnType<typeof createConfigWatches>;
   readonly configs: ReturnType<typeof createRuntimeConfigs>;
@@ -260,6 +271,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
         openTrustBundles,
         openCertificates: (changed) => createPodCertificates(requesting, changed),
         directories,
+        standardPaths: shared.standardPaths,
         nodeDirectories: options.nodeDirectories,
         localMounts: options.localMounts,
         fileOwners,

@@ -24,7 +24,7 @@ export {
   writeCgroupFile,
 } from './cgroup.ts';
 export { type CleanupHook, registerCleanupHook } from './cleanup-hook.ts';
-export { isBelow, machineMounts, findContainingMount, unmountBelow } from './machine-mounts.ts';
+export { isBelow, machineMounts, findContainingMount, removeMountPoints, unmountBelow } from './machine-mounts.ts';
 export { isInMemoryDirectory, openMemoryDirectory, removeMemoryDirectoriesBelow } from './memory-directory.ts';
 export { type UdpFlows, deleteConnectionsOf, deleteUdpFlows, listUdpFlows } from './nftables/conntrack.ts';
 export { firewallMarks } from './nftables/firewall-marks.ts';

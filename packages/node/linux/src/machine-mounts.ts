@@ -1,6 +1,6 @@
 /** Reads the mount table of this process's mount namespace, and unmounts directory trees. */
-import { existsSync, readFileSync, realpathSync } from 'node:fs';
-import { isAbsolute, relative, sep } from 'node:path';
+import { existsSync, readFileSync, readdirSync, realpathSync, rmdirSync } from 'node:fs';
+import { isAbsolute, join, relative, sep } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { toolEnvironment } from './tools.ts';
@@ -78,4 +78,16 @@ function unescapeField(field: string): string {
 export function isBelow(path: string, directory: string): boolean {
   const rest = relative(directory, path);
   return rest !== '..' && !rest.startsWith(`..${sep}`) && !isAbsolute(rest);
+}
+
+/**
+ * Removes a directory of mount points, if it exists. It uses only `rmdir`, so it deletes no data through a mount, and a
+ * mount that is still on its way can't end up in a directory whose files are being deleted.
+ * @throws OperatingError `UNMOUNT_FAILED`
+ */
+export async function removeMountPoints(directory: string): Promise<void> {
+  if (!existsSync(directory)) return;
+  await unmountBelow(directory);
+  for (const name of readdirSync(directory)) rmdirSync(join(directory, name));
+  rmdirSync(directory);
 }

@@ -14,7 +14,7 @@ import {
   isDevelopmentState,
 } from '@flotilla/cluster';
 import { endPods } from '@flotilla/kubelet/daemon';
-import { csiRecordsIn, removeLogsOfKubelet } from '@flotilla/kubelet';
+import { csiRecordsIn, removeLogsOfKubelet, removeStandardPaths } from '@flotilla/kubelet';
 import { hasSystemd, removeTree, unmountBelow } from '@flotilla/linux';
 import { defaultImageDirectory, openImageLibrary } from '@flotilla/oci';
 import { checkContainerd, endContainerdPods } from '@flotilla/runtime';
@@ -59,6 +59,7 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
   const remove = (path: string): Promise<void> => reportKeptMounts(removeTree(path), report);
   if (hasNodeRun(state)) {
     await (runtime.type === 'containerd' ? removeContainerdPods(runtime.endpoint, report) : endPods(node));
+    await removeStandardPaths({ dataDirectory: node, driversDirectory: csiDirectory });
     // The CSI directories are only unmounted if Flotilla's kubelet has used CSI volumes, because they may otherwise
     // belong to another kubelet.
     const csi = existsSync(csiRecordsIn(node)) ? ['pods', 'plugins'].map((name) => join(csiDirectory, name)) : [];

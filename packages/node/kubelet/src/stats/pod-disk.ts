@@ -19,6 +19,7 @@ import { podIdentityOf, podLogDirectory } from '../pod/pod-identity.ts';
 import { terminationLogDirectory } from '../pod/termination-message.ts';
 import { csiMountsName } from '../volume/csi-volumes.ts';
 import { nfsMountsName } from '../volume/nfs.ts';
+import { standardPathNames } from '../volume/standard-paths.ts';
 import type { ContainerUsage } from './usage.ts';
 
 export interface PodDisk {
@@ -53,9 +54,11 @@ export async function measurePodDisk(
   const logs = podLogDirectory(logsDirectory, pod);
   const containers = new Map<string, DirectoryUsage>();
   const unlinked = new Map<string, UnlinkedFile>();
-  // Exclude CSI and NFS mounts. Memory-backed volumes need no exclusion, because the pod's directory contains only
+  // Exclude the directories of mounts. Memory-backed volumes need no exclusion, because the pod's directory contains only
   // symlinks to them.
-  const mounts = [csiMountsName, nfsMountsName].map((name) => join(podsDirectory, uid, 'volumes', name));
+  const mounts = [csiMountsName, nfsMountsName, ...standardPathNames].map((name) =>
+    join(podsDirectory, uid, 'volumes', name),
+  );
   const own = await measureDirectoryUsage(join(podsDirectory, uid), ...mounts);
   let total = addUsage(own, await measureDirectoryUsage(logs));
   for (const { id, name } of running) {

@@ -5,7 +5,7 @@
  * Any access to an NFS mount hangs while its server is down. So only child processes access a mount until its server
  * has responded.
  */
-import { existsSync, mkdirSync, readdirSync, realpathSync, rmdirSync } from 'node:fs';
+import { mkdirSync, realpathSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
 import { join } from 'node:path';
 import type { Pod, Volume } from '@flotilla/api';
@@ -13,7 +13,7 @@ import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { NodeRuntime } from '@flotilla/cri';
-import { isInstalled, machineMounts, toolEnvironment, unmountBelow } from '@flotilla/linux';
+import { isInstalled, machineMounts, toolEnvironment } from '@flotilla/linux';
 import { readEnforcedLevel } from '../pod/pod-security.ts';
 import type { ResolvedVolume } from './volume-metrics.ts';
 
@@ -96,16 +96,4 @@ function mountCommand(source: NfsSource, { volume, bound }: ResolvedVolume, targ
   // The kubelet retries, and reports each failure. Without `retry=0`, mount.nfs would retry silently for two minutes.
   const options = ['retry=0', ...(bound?.persistentVolume.spec.mountOptions ?? []), ...(isReadOnly ? ['ro'] : [])];
   return ['mount.nfs', `${isIPv6(server) ? `[${server}]` : server}:${path}`, target, '-o', options.join(',')];
-}
-
-/**
- * Unmounts a pod's NFS volumes. Idempotent. It also removes the mount points with `rmdir`, so that a `mount.nfs` left
- * over from a killed kubelet cannot mount an export into a directory whose files are being deleted.
- * @throws OperatingError `UNMOUNT_FAILED`
- */
-export async function unmountNfs(directory: string): Promise<void> {
-  if (!existsSync(directory)) return;
-  await unmountBelow(directory);
-  for (const name of readdirSync(directory)) rmdirSync(join(directory, name));
-  rmdirSync(directory);
 }

@@ -5,8 +5,8 @@
  */
 import { chmodSync, existsSync, lstatSync, mkdirSync, readdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { isRootOfMachine, openMemoryDirectory, removeTree, unmountBelow } from '@flotilla/linux';
-import { nfsMountsName, unmountNfs } from './nfs.ts';
+import { isRootOfMachine, openMemoryDirectory, removeMountPoints, removeTree, unmountBelow } from '@flotilla/linux';
+import { nfsMountsName } from './nfs.ts';
 
 export interface PodDirectories {
   /** Returns the path of a pod's volume on disk. */
@@ -68,7 +68,7 @@ export function openPodDirectories({ onDisk, isPassable }: PodDirectoriesOptions
     async remove(uid) {
       const inMemory = memory?.entries().get(uid);
       if (inMemory !== undefined) await removePodFiles(inMemory);
-      await unmountNfs(volumeOnDisk(uid, nfsMountsName));
+      await removeMountPoints(volumeOnDisk(uid, nfsMountsName));
       await removePodFiles(join(onDisk, uid));
     },
     async freeMemory() {

@@ -6,6 +6,7 @@ import { type Pod, type ProjectedVolumeSource, type Volume, volumeDirectoryName 
 import { parseResourceVersion } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf, type Clock } from '@flotilla/base';
 import type { FileOwners } from '@flotilla/cri';
+import { removeMountPoints } from '@flotilla/linux';
 import { readConfigObject, type ConfigObject, type ConfigObjectName } from '../pod/config-objects.ts';
 import type { DownwardNode } from '../pod/downward-api.ts';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
@@ -18,7 +19,7 @@ import { prepareEmptyDir } from './empty-dir.ts';
 import { type PrepareHostPath, createHostPaths } from './host-path.ts';
 import type { LocalMounts } from './local-mounts.ts';
 import { type MemoryVolumes, watchMemoryVolumes } from './memory-volumes.ts';
-import { type NfsOptions, mountNfs, nfsMountsName, unmountNfs } from './nfs.ts';
+import { type NfsOptions, mountNfs, nfsMountsName } from './nfs.ts';
 import type { NodeDirectories } from './node-directories.ts';
 import { giveToGroup, giveToUsers } from './ownership.ts';
 import type { PodCertificates } from './projected/pod-certificates.ts';
@@ -27,6 +28,7 @@ import { projectedFiles, projectionBudget, toProjectedSource } from './projectio
 import { checkMountOptions, releaseExclusiveVolumes, reserveIfExclusive } from './restrictions.ts';
 import type { PodTokens } from './projected/service-account-tokens.ts';
 import type { OpenTrustBundles } from './projected/trust-bundles.ts';
+import type { StandardPaths } from './standard-paths.ts';
 import type { ResolvedVolume, VolumeMetrics } from './volume-metrics.ts';
 import { volumeHooks } from '../docker/hooks.ts';
 
@@ -61,6 +63,7 @@ export interface PodVolumesOptions extends NfsOptions {
   readonly openTrustBundles: OpenTrustBundles;
   openCertificates(changed: () => void): PodCertificates;
   readonly directories: PodDirectories;
+  readonly standardPaths: Pick<StandardPaths, 'expectReader' | 'show'>;
   readonly nodeDirectories: NodeDirectories;
   readonly localMounts: LocalMounts;
   /** Changes the ownership of volume files. Undefined if all containers run as one user. */
@@ -101,7 +104,7 @@ function isConfidential({ sources }: ProjectedVolumeSource): boolean {
  * @param changed called when the source of a projected file has changed, so that the caller should call `refresh`
  */
 export function createPodVolumes(options: PodVolumesOptions, changed: () => void): PodVolumes {
-  const { csi, tokens, fileOwners, mountsImages, clock } = options;
+  const { csi, tokens, fileOwners, mountsImages, standardPaths, clock } = options;
   const prepareHostPath = createHostPaths(options);
   const { directories, expectFiles, ...losses } = watchMemoryVolumes(options.directories, clock);
   const projector = createProjector({ ...options, directories }, { changed, expectFiles });
@@ -147,6 +150,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
       const paths = new Map<string, string>();
       isWaiting = true;
       csi.expectDriver(pod);
+      await standardPaths.expectReader(pod);
       await projector.runPass(pod, async () => {
         for (const volume of pod.spec.volumes ?? []) {
           // Skip image volumes, because the runtime mounts them when it creates a container.
@@ -154,11 +158,13 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
           paths.set(volume.name, await named(volume.name, signal, mount(pod, volume, signal)));
         }
       });
+      await standardPaths.show(pod);
       isWaiting = false;
       return paths;
     },
     async refresh(pod, signal) {
       if (!isWaiting) csi.refresh(pod);
+      await standardPaths.show(pod);
       const untilRenewalMs = (): number => Math.max(0, tokens.renewAtMs() - clock.wallMs());
       const isCurrent = projector.isCurrent(pod) && !losses.areFilesMissing();
       if (isWaiting || (isCurrent && untilRenewalMs() > 0)) return untilRenewalMs();
@@ -246,7 +252,7 @@ async function resolveVolume(
 
 async function tearDownVolumes(options: PodVolumesOptions, pod: Pod): Promise<void> {
   options.localMounts.release(pod);
-  await unmountNfs(nfsMountsOf(options, pod));
+  await removeMountPoints(nfsMountsOf(options, pod));
   await options.csi.tearDown(podIdentityOf(pod).uid);
   releaseExclusiveVolumes(options.directories, podIdentityOf(pod).uid);
 }

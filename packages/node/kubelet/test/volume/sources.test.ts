@@ -49,6 +49,7 @@ function openVolumes(f: Fixture, objects: Record<string, object | undefined> = {
       runtime: {},
       openTrustBundles: () => ({ close: () => undefined }),
       openCertificates: () => ({ close: () => undefined }),
+      standardPaths: { expectReader: () => undefined, show: () => undefined },
       nodeDirectories: usualDirectories,
       directories: {
         volumeOnDisk: (_, name) => f.path(`disk/${name}`),
