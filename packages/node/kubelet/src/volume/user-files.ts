@@ -17,10 +17,10 @@ function asksToKeepIds({ metadata }: Pod): boolean {
 
 /**
  * Returns true if the pod's network namespace should belong to the user namespace of its keep-id containers (those in
- * which the host user keeps the same uid). That makes their NET_RAW and NET_ADMIN capabilities effective. The kernel
- * then also grants both capabilities to every root container outside that user namespace, because that container's uid
- * created the namespace. So this is allowed only for a pod that already uses something that Pod Security denies to
- * tenants: a hostPath, or one of those capabilities.
+ * which the host user keeps the same uid). That makes their NET_RAW and NET_ADMIN capabilities effective. A container
+ * outside that user namespace could get both by switching to the uid that owns it. So this is allowed only for a pod that
+ * already uses something that Pod Security denies to tenants: a hostPath, or one of those capabilities. And unless the pod
+ * asks for keep-id, it is not allowed if a container could regain what it has dropped.
  */
 export function mayKeepIds(pod: Pod, uid: number): boolean {
   const mayNameUser = ({ env = [], envFrom = [] }: Container): boolean =>
@@ -30,7 +30,15 @@ export function mayKeepIds(pod: Pod, uid: number): boolean {
     );
   const hasHostPath = pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined) === true;
   if (asksToKeepIds(pod)) return hasHostPath || allContainers(pod).some(asksForNetworkRights);
-  return hasHostPath && allContainers(pod).some(mayNameUser);
+  return hasHostPath && allContainers(pod).some(mayNameUser) && !allContainers(pod).some(couldRegainNetworkRights);
+}
+
+function couldRegainNetworkRights({ securityContext }: Container): boolean {
+  const { add = [], drop = [] } = securityContext?.capabilities ?? {};
+  const has = (list: readonly string[], names: string) =>
+    list.some((name) => new RegExp(`^(CAP_)?(${names})$`, 'i').test(name));
+  const maySwitchUser = has(add, 'SETUID') || !has(drop, 'ALL|SETUID');
+  return has(drop, 'ALL|NET_ADMIN|NET_RAW') && maySwitchUser;
 }
 
 function asksForNetworkRights({ securityContext }: Container): boolean {

@@ -138,6 +138,10 @@ await t.test(
     const asking = { annotations: { [keepIdAnnotation]: 'true' } };
     const volumes = [{ name: 'v', hostPath: { path: '/home/ann' } }];
     const adding = (name: string) => [{ name: 'main', securityContext: { capabilities: { add: [name] } } }];
+    const dropping = (drop: string[], add: string[] = []) => ({
+      name: 'other',
+      securityContext: { capabilities: { add, drop } },
+    });
     const containers = [{ name: 'main', env: [{ name: 'PUID', value: '1000' }] }];
     const cases: readonly (readonly [Partial<PodSpec>, Partial<Pod['metadata']>, boolean])[] = [
       [{}, asking, false],
@@ -147,6 +151,9 @@ await t.test(
       [{ containers: adding('NET_ADMIN') }, asking, true],
       [{ volumes }, asking, true],
       [{ volumes, containers }, {}, true],
+      [{ volumes, containers: [...containers, dropping(['NET_RAW'])] }, {}, false],
+      [{ volumes, containers: [...containers, dropping(['ALL'], ['SETUID'])] }, {}, false],
+      [{ volumes, containers: [...containers, dropping(['ALL'])] }, {}, true],
     ];
     for (const [spec, metadata, expected] of cases)
       t.equal(mayKeepIds(podWith({}, spec, metadata), 1000), expected, JSON.stringify([spec, metadata]));

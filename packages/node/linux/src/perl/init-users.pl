@@ -3,15 +3,16 @@
 my $users;
 
 # Creates a user namespace and bind-mounts it on a file, unless a namespace is already mounted there. If a network name
-# is given, also creates a network namespace that the new user namespace owns.
+# is given, also creates a network namespace that the new user namespace owns. If a uid is given, that user creates them.
 sub create_users {
-  my ($file, $uid_map, $gid_map, $network) = @_;
+  my ($file, $uid_map, $gid_map, $network, $owner) = @_;
   open(my $point, '>>', $file) or -e $file or die "$file: $!\n";
   return if unpack('Q', statfs_of($file)) == NSFS_MAGIC;
   pipe my $from_child, my $to_parent and pipe my $from_parent, my $to_child or die "pipe: $!\n";
   my $child = fork // die "fork: $!\n";
   if (!$child) {
     close $to_child;
+    call('setresuid', (0 + $owner) x 3) if $owner;
     # The child unshares CLONE_NEWUSER first, and CLONE_NEWNET only after its ids are mapped. The network's files in
     # /proc and /sys are then owned by the root user of the new namespace.
     for my $kind (CLONE_NEWUSER, length $network ? CLONE_NEWNET : ()) {

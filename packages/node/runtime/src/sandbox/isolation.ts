@@ -105,7 +105,12 @@ export function sandboxIsolation(options: IsolationOptions): Isolation {
       const keepsIds = kept !== undefined;
       const prepared = kept ?? (ownUsers ? withUserNamespace(completed, ownUsers) : completed);
       if (hasOtherUsers) checkIds(prepared, options);
-      if (keepId && kept) await openPodUsers(options.namespaces, pod.id, { users: keepId.users, ownsNetwork: false });
+      if (keepId && kept)
+        await openPodUsers(options.namespaces, pod.id, {
+          users: keepId.users,
+          ownsNetwork: false,
+          owner: keepId.unusedUid,
+        });
       if (image) {
         const recheck = config.metadata.attempt > 0;
         const copy = keepsIds ? await images.layersOf(config.image.image, directory, { keepsIds, recheck }) : image;
@@ -168,7 +173,8 @@ function isolatePods(options: IsolationOptions): PodIsolation {
             () => closePodUsers(namespaces, id),
             () => discardNetwork(id),
           );
-          await openPodUsers(namespaces, id, { users, ownsNetwork: ownAddress });
+          const owner = ownUsersOf(config) ? undefined : keepId?.unusedUid;
+          await openPodUsers(namespaces, id, { users, ownsNetwork: ownAddress, owner });
         }
         const [address, ...furtherAddresses] = ownAddress ? await links.add(id, config.metadata) : nodeAddresses;
         if (ownAddress) endings.unshift(() => links.remove({ id, address, hasNamespace: true }));

@@ -31,6 +31,8 @@ export interface KeepId {
    * gid as on the host.
    */
   readonly users: UserNamespaceOption;
+  /** The cluster's highest uid, which images don't use. It owns that namespace, so that a pod's root containers don't. */
+  readonly unusedUid: number;
   /**
    * Decides whether the container should use keep-id, a uid mapping in which the host user has the same uid inside the
    * container. If so, converts the file owners in the container's volumes, and returns the config with that mapping.
@@ -123,6 +125,7 @@ export function openKeepId({ cluster, firstUseFile, clock, tell }: KeepIdOptions
   return {
     ids,
     users,
+    unusedUid: ids.user.count - 1,
     async prepare(config, pod) {
       if (!config.user_files) return undefined;
       const {

@@ -24,13 +24,20 @@ export function podUsersPath(id: string): string {
  * Creates the pod's user namespace if it does not exist yet.
  * @param ownsNetwork true to create the pod's network namespace inside the user namespace, so that NET_RAW and
  *   NET_ADMIN take effect in it
+ * @param owner the uid that creates the namespace. Every process outside that has this uid gets all capabilities inside.
+ *   Default: root.
  */
 export function openPodUsers(
   namespaces: ClusterNamespaces,
   id: string,
-  { users, ownsNetwork }: { readonly users: UserNamespaceOption; readonly ownsNetwork: boolean },
+  {
+    users,
+    ownsNetwork,
+    owner,
+  }: { readonly users: UserNamespaceOption; readonly ownsNetwork: boolean; readonly owner?: number | undefined },
 ): Promise<void> {
-  const perl = [readOnlyPerl, ...initArguments([createUsers(podUsersPath(id), users, ownsNetwork ? id : '')])];
+  const step: Step = [...createUsers(podUsersPath(id), users, ownsNetwork ? id : ''), ...(owner ? [owner] : [])];
+  const perl = [readOnlyPerl, ...initArguments([step])];
   return namespaces.run('mkdir -p /run/users && exec "$@"', perl);
 }
 
