@@ -14,6 +14,7 @@ import { openSuspensions } from './volume/suspensions.ts';
 import { type LocalMounts, type LocalMountsOptions, createLocalMounts } from './volume/local-mounts.ts';
 import { keepNodeVolumes } from './volume/node-volumes.ts';
 import type { PodFreezer } from './volume/pod-freezer.ts';
+import { surveyDisks } from './volume/volume-disks.ts';
 import { createVolumeFiles, listVolumeDirectories } from './volume/volume-files.ts';
 
 export interface LocalVolumesOptions extends Omit<LocalMountsOptions, 'root' | 'created' | 'suspensions'> {
@@ -59,6 +60,8 @@ export function createLocalVolumes(options: LocalVolumesOptions): LocalVolumes {
     diskGuard,
     service: { files, usersOf: mounts.usersOf },
     start(registered) {
+      // The pods that an earlier kubelet has started are not mounted again, so their disks are marked here.
+      if (root !== undefined) surveyDisks(root);
       if (directory !== undefined)
         reportDirectories = keepNodeVolumes(group, { client, nodeName, directory, registered, clock, logger });
       files?.removeLeftovers().catch((error: unknown) => {

@@ -29,6 +29,7 @@ import { OperatingError, sleep, syncDirectory } from '@flotilla/base';
 import { podIdentityOf, podUidLabel } from '../pod/pod-identity.ts';
 import { type DirectoryUsersOptions, awaitDeletedPods, trackDirectoryUsers } from './directory-users.ts';
 import type { BoundClaim, ClaimedPath } from './claims.ts';
+import { findMissingDisk } from './volume-disks.ts';
 
 export interface LocalMounts {
   /**
@@ -68,11 +69,14 @@ interface MountSituation {
   readonly nodeName: string;
   readonly root: string | undefined;
   exists(path: string): boolean;
+  /** Returns the problem if the directory is only the mount point of a missing disk. */
+  findMissingDisk(root: string, directory: string): string | undefined;
 }
 
 const describeHold = ({ purpose }: VolumeHold): string => `is held for ${purpose}; the pod starts when that has ended`;
 
-export function decideMount(volume: PersistentVolume, { nodeName, root, exists }: MountSituation): MountDecision {
+export function decideMount(volume: PersistentVolume, situation: MountSituation): MountDecision {
+  const { nodeName, root, exists } = situation;
   const { claimRef, hostPath, local } = volume.spec;
   const claim = { namespace: claimRef?.namespace, name: claimRef?.name ?? '' };
   const refuse = (why: string): MountDecision => ({ action: 'refuse', reason: `claim ${nameKey(claim)} ${why}` });
@@ -83,6 +87,8 @@ export function decideMount(volume: PersistentVolume, { nodeName, root, exists }
     return refuse(`is on node ${home}, so the pod must be recreated there`);
   const path = join(root ?? dirname((hostPath ?? local)?.path ?? ''), directory.name);
   if (!directory.wasCreated) return { action: exists(path) ? 'await record' : 'create', path };
+  const missingDisk = situation.findMissingDisk(dirname(path), directory.name);
+  if (missingDisk !== undefined) return refuse(`has no data, because ${missingDisk}`);
   if (exists(path)) return { action: 'mount', path };
   const remedy = missingVolumeRemedy(volume, nodeName);
   return refuse(
@@ -138,7 +144,7 @@ export function createLocalMounts(options: LocalMountsOptions): LocalMounts {
       const deadlineMs = clock.monotonicMs() + recordTimeoutMs;
       while (clock.monotonicMs() < deadlineMs) {
         const decision = await attempt(bound, signal, (volume) => {
-          const decided = decideMount(volume, { nodeName, root, exists });
+          const decided = decideMount(volume, { nodeName, root, exists, findMissingDisk });
           if (decided.action === 'mount') grant(pod, bound, decided.path);
           return decided;
         });
@@ -160,8 +166,12 @@ export function createLocalMounts(options: LocalMountsOptions): LocalMounts {
       return await attempt(bound, signal, (volume) => {
         const hold = readHold(volume);
         if (hold) throw new OperatingError('MOUNT_FAILED', `claim ${keyOf(bound.claim)} ${describeHold(hold)}`);
-        grant(pod, bound, volume.spec.hostPath?.path ?? '');
-        return relocateSharedVolume(volume, root);
+        const relocated = relocateSharedVolume(volume, root);
+        const path = relocated.spec.hostPath?.path ?? '';
+        const missingDisk = root && findMissingDisk(root, basename(path));
+        if (missingDisk) throw new OperatingError('MOUNT_FAILED', missingDisk);
+        grant(pod, bound, path);
+        return relocated;
       });
     },
     release(pod) {

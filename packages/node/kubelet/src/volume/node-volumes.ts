@@ -24,6 +24,7 @@ import {
 import { type ApiClient, createInformer, createWorkQueue, runWorkers } from '@flotilla/api-client';
 import { type Clock, type Logger, type TaskGroup, errorMessageOf } from '@flotilla/base';
 import { moveToTrash } from '@flotilla/linux';
+import { surveyDisks } from './volume-disks.ts';
 
 export interface NodeVolumesOptions {
   readonly client: ApiClient;
@@ -60,10 +61,11 @@ export function keepNodeVolumes(group: TaskGroup, options: NodeVolumesOptions, l
     const created: string[] = [];
     const missing: string[] = [];
     const removed: string[] = [];
+    const lackingDisk = surveyDisks(directory);
     for (const volume of informer.list()) {
       const own = directoryOnNode(volume, nodeName);
       if (!isReclaimable(volume)) {
-        const exists = own !== undefined && existsSync(join(directory, own.name));
+        const exists = own !== undefined && existsSync(join(directory, own.name)) && !lackingDisk.has(own.name);
         if (own?.wasCreated === false && exists) created.push(own.name);
         if (own?.wasCreated === true && !exists) missing.push(own.name);
       } else if (volume.spec.persistentVolumeReclaimPolicy === 'Delete') {

@@ -40,6 +40,7 @@ import {
 import { readTrashAges } from './trash-ages.ts';
 import { type Send, createArchiveSender } from './archive-sender.ts';
 import type { Suspensions } from './suspensions.ts';
+import { findMissingDisk, surveyDisks } from './volume-disks.ts';
 
 export interface VolumeFiles {
   list(): VolumeAnswers['list'];
@@ -123,6 +124,8 @@ export function createVolumeFiles(options: VolumeFilesOptions): VolumeFiles {
   const existingPath = (directory: string): string => {
     const path = pathOf(directory);
     if (!existsSync(path)) throw failure(`the directory ${path} is missing`);
+    const missingDisk = findMissingDisk(root, directory);
+    if (missingDisk !== undefined) throw failure(missingDisk);
     return path;
   };
 
@@ -210,10 +213,11 @@ async function measureVolume(path: string, signal: AbortSignal): Promise<VolumeA
 function listDisk({ root, readSpare }: VolumeFilesOptions): VolumeAnswers['list'] {
   const { bytes, inodes } = readSpare();
   const isDirectory = (name: string) => statSync(join(root, name), { throwIfNoEntry: false })?.isDirectory() === true;
+  const lackingDisk = surveyDisks(root);
   return {
     path: root,
     directories: listEntries(root).filter(
-      (name) => !name.startsWith('.') && name !== 'lost+found' && isDirectory(name),
+      (name) => !name.startsWith('.') && name !== 'lost+found' && isDirectory(name) && !lackingDisk.has(name),
     ),
     spareBytes: bytes === Infinity ? undefined : Math.max(0, bytes),
     spareInodes: inodes === Infinity ? undefined : Math.max(0, inodes),

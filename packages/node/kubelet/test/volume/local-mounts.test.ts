@@ -29,6 +29,7 @@ interface Case {
   readonly isHeld?: boolean;
   /** The volume directories that exist on node `a`. */
   readonly has: readonly string[];
+  readonly missingDisk?: string;
   readonly expected: object;
 }
 
@@ -90,6 +91,11 @@ const cases: Readonly<Record<string, Case>> = {
     has: ['pv_0'],
     expected: missing,
   },
+  'decideMount does not take the mount point of a missing disk for the volume': {
+    has: ['pv_1'],
+    missingDisk: 'the disk is missing',
+    expected: { action: 'refuse', reason: /the disk is missing/ },
+  },
   'decideMount refuses a volume that is stored on another node': {
     home: 'b',
     has: ['pv_1'],
@@ -114,7 +120,7 @@ const cases: Readonly<Record<string, Case>> = {
   },
 };
 
-for (const [title, { home, record, isHeld, has, expected }] of Object.entries(cases)) {
+for (const [title, { home, record, isHeld, has, missingDisk, expected }] of Object.entries(cases)) {
   void t.test(title, async (t) => {
     const annotations = {
       [provisionedByAnnotation]: localProvisioner,
@@ -128,7 +134,7 @@ for (const [title, { home, record, isHeld, has, expected }] of Object.entries(ca
       spec: { claimRef: { namespace: 'shop', name: 'data' }, local: { path: '/elsewhere/pv_1' } },
     };
     const exists = (path: string): boolean => has.some((name) => path === `/v/${name}`);
-    t.match(decideMount(volume, { nodeName: 'a', root: '/v', exists }), expected);
+    t.match(decideMount(volume, { nodeName: 'a', root: '/v', exists, findMissingDisk: () => missingDisk }), expected);
   });
 }
 
