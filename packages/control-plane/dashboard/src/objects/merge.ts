@@ -1,19 +1,11 @@
 /** Edits the text of a draft on the user's behalf, and leaves all else in it as it was typed. */
 import { formatYaml, formatYamlDocument } from '@flotilla/base/format-yaml';
 import { parseYaml } from '@flotilla/base/parse-yaml';
-import { type Document, isMap, isScalar, parseDocument } from 'yaml';
-
-type Path = readonly (string | number)[];
+import { type Document, isMap, isScalar, isSeq, parseDocument, visit } from 'yaml';
+import { type KindSchema, type MergedValue, fieldOf, isFields, isSame, mergeValues } from './merge-values.ts';
 
 /** Keeps every scalar as text, so that values such as `0644` and `yes` stay as they were typed. */
 const parseVerbatim = (text: string): Document => parseDocument(text, { schema: 'failsafe' });
-
-const isContainer = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null;
-
-function isSame(one: unknown, other: unknown): boolean {
-  if (!isContainer(one) || !isContainer(other)) return one === other;
-  return Object.keys({ ...one, ...other }).every((key) => isSame(one[key], other[key]));
-}
 
 /** Returns the resourceVersion that a text names, or an empty string. */
 export function readVersion(text: string): string {
@@ -34,11 +26,40 @@ export function withVersion(text: string, version: string): string | undefined {
   return `${text.slice(0, start)}"resourceVersion": "${version}"${separator}${text.slice(start)}`;
 }
 
-function setField(document: Document, path: Path, value: unknown): void {
-  if (value === undefined) return void document.deleteIn(path);
-  const key = path.at(-1);
-  const node = (one: unknown): unknown => parseVerbatim(formatYaml(one)).contents;
-  document.setIn([...path.slice(0, -1), document.hasIn(path) ? key : node(key)], node(value));
+const toNode = (value: unknown): unknown => parseVerbatim(formatYaml(value)).contents;
+
+/** Changes the node of the `own` value so that it has the `merged` one, and keeps the parts that are the same. */
+function updateNode(
+  node: unknown,
+  { own, merged }: Record<'own' | 'merged', unknown>,
+  origins: MergedValue['origins'],
+): unknown {
+  if (isSame(own, merged)) return node;
+  if (isSeq(node) && Array.isArray(own) && Array.isArray(merged)) {
+    node.items = merged.map((item: unknown) => {
+      const index = own.indexOf(origins.get(item));
+      return index < 0 ? toNode(item) : updateNode(node.items[index], { own: own[index], merged: item }, origins);
+    });
+    return node;
+  }
+  if (!isMap(node) || !isFields(own) || !isFields(merged)) return toNode(merged);
+  for (const key of Object.keys({ ...own, ...merged })) {
+    const values = { own: fieldOf(own, key), merged: fieldOf(merged, key) };
+    if (values.merged === undefined) node.delete(key);
+    else if (!isSame(values.own, values.merged))
+      node.set(node.has(key) ? key : toNode(key), updateNode(node.get(key, true), values, origins));
+  }
+  return node;
+}
+
+/** Returns undefined if the text is not valid YAML. */
+function readValue(text: string): unknown {
+  try {
+    return parseYaml(text).value;
+  } catch {
+    // The API server's verdict on the draft names the mistake.
+    return undefined;
+  }
 }
 
 export interface Merged {
@@ -48,22 +69,21 @@ export interface Merged {
 }
 
 /** Adds to a text the changes that have led from `base` to `current`. Returns undefined if it is no valid YAML map. */
-export function mergeChanges(text: string, { base, current }: Record<'base' | 'current', unknown>): Merged | undefined {
-  const document = parseVerbatim(text);
-  if (document.errors.length > 0 || !isMap(document.contents)) return undefined;
-  const conflicts: string[] = [];
-  const merge = (path: Path, old: unknown, theirs: unknown, own: unknown): void => {
-    if (isSame(old, theirs) || isSame(own, theirs)) return;
-    if (isSame(old, own)) return setField(document, path, theirs);
-    const before = old ?? {};
-    // Items of lists are matched by their position, which is safe only if neither side has added or removed one.
-    const lengths = [before, theirs, own].map((one) => (Array.isArray(one) ? one.length : undefined));
-    if (!isContainer(before) || !isContainer(theirs) || !isContainer(own) || new Set(lengths).size > 1)
-      return void conflicts.push(path.join('.'));
-    for (const key of Object.keys({ ...before, ...theirs }))
-      merge([...path, Array.isArray(own) ? Number(key) : key], before[key], theirs[key], own[key]);
-  };
-  merge([], base, current, parseYaml(text).value);
+export function mergeChanges(
+  text: string,
+  { base, current }: Record<'base' | 'current', unknown>,
+  schema: KindSchema,
+): Merged | undefined {
+  const [document, own] = [parseVerbatim(text), readValue(text)];
+  if (document.errors.length > 0 || !isFields(own)) return undefined;
+  const { value, conflicts, origins } = mergeValues({ base, own, theirs: current }, schema);
+  // An edit of a node with an anchor would also change its aliases, so such a text is written anew.
+  let hasAlias = false;
+  visit(document, { Alias: () => void (hasAlias = true) });
+  if (hasAlias) return { text: formatYaml(value), conflicts };
+  updateNode(document.contents, { own, merged: value }, origins);
   // Without the marker, the API server would mistake a flow-style map for JSON.
-  return { text: formatYamlDocument(document).replace(/^(?=\{)/, '---\n'), conflicts };
+  const edited = formatYamlDocument(document).replace(/^(?=\{)/, '---\n');
+  // The nodes don't match the value if the text has a merge key, or a key such as `yes` that means something else.
+  return { text: isSame(readValue(edited), value) ? edited : formatYaml(value), conflicts };
 }

@@ -6,8 +6,9 @@ import type { KubeObject } from '@flotilla/api';
 import { formatYaml as formatValue } from '@flotilla/base/format-yaml';
 import { qualifiedKindName } from '../objects/kinds.ts';
 import { mergeChanges, readVersion, withVersion } from '../objects/merge.ts';
+import type { KindSchema } from '../objects/merge-values.ts';
 import { findServedResource } from './discovery.ts';
-import { Rejection, describeRequestError } from './request.ts';
+import { Rejection, describeRequestError, getJson } from './request.ts';
 import { replaceObject } from './writes.ts';
 
 /** Debounce delay in milliseconds. A draft is validated once the user has stopped typing for this long. */
@@ -28,6 +29,8 @@ export interface Verdict {
   readonly result?: KubeObject;
   /** Set if the server gave no verdict, so that the check must be repeated. */
   readonly isUnanswered?: true;
+  /** Set if the draft is based on an older version of the object. */
+  readonly isConflict?: true;
 }
 
 /** Formats a value as YAML. Keys are sorted as in kubectl, so that a diff never shows reordered keys. */
@@ -61,22 +64,68 @@ export function rebaseDraft(draft: Draft, current: KubeObject): string {
   return withVersion(text, (isOvertaken(draft, current) ? base : current).metadata.resourceVersion ?? '') ?? text;
 }
 
-/** Adds to a draft what others have changed meanwhile. Returns undefined if its text is not valid YAML. */
-export function mergeDraft({ text, base }: Draft, current: KubeObject): Draft | undefined {
-  const merged = mergeChanges(text, { base: writablePart(base), current: writablePart(current) });
-  const versioned = merged && withVersion(merged.text, current.metadata.resourceVersion ?? '');
-  return merged && { text: versioned ?? merged.text, base: current, conflicts: merged.conflicts };
+/** Reads the schema of the object's kind. For a built-in kind, it has the merge keys of the API server's table of facts. */
+async function readSchema({ apiVersion, kind }: KubeObject): Promise<KindSchema> {
+  const path = `/openapi/v3/${apiVersion.includes('/') ? 'apis' : 'api'}/${apiVersion}`;
+  const { components } = await getJson<{ readonly components?: { readonly schemas?: KindSchema['named'] } }>(path);
+  const named = components?.schemas ?? {};
+  const root = Object.values(named).find((one) =>
+    one['x-kubernetes-group-version-kind']?.some((gvk) => gvk.kind === kind),
+  );
+  return { root, named };
+}
+
+/**
+ * Adds to a draft what others have changed meanwhile. Returns undefined if its text is not valid YAML. Throws the same
+ * errors as `fetchFromServer`.
+ */
+export async function mergeDraft(
+  { text, base, conflicts = [] }: Draft,
+  current: KubeObject,
+): Promise<Draft | undefined> {
+  const merged = mergeChanges(
+    text,
+    { base: writablePart(base), current: writablePart(current) },
+    await readSchema(current),
+  );
+  if (!merged) return undefined;
+  return {
+    text: withVersion(merged.text, current.metadata.resourceVersion ?? '') ?? merged.text,
+    base: current,
+    conflicts: [...new Set([...conflicts, ...merged.conflicts])],
+  };
+}
+
+/** Sends a draft. If somebody else has changed the object, the error points to Merge. */
+export async function sendDraft(
+  draft: Draft,
+  current: KubeObject,
+  { dryRun }: { readonly dryRun: boolean },
+): ReturnType<typeof replaceObject> {
+  try {
+    return await replaceObject(current, { yaml: rebaseDraft(draft, current), dryRun });
+  } catch (error) {
+    if (!(error instanceof Rejection) || error.code !== 409) throw error;
+    const advice = 'Choose Merge to add their change to your draft, or Discard to start again.';
+    throw new Rejection(409, `Somebody else has changed this object since you began to edit it. ${advice}`);
+  }
 }
 
 export async function checkDraft(draft: Draft, current: KubeObject): Promise<Verdict> {
   try {
-    const { result, warnings } = await replaceObject(current, { yaml: rebaseDraft(draft, current), dryRun: true });
+    const { result, warnings } = await sendDraft(draft, current, { dryRun: true });
     const text = 'The server would accept this.';
     return warnings
       ? { tone: 'waiting', text: `${text} Warnings: ${warnings}`, result }
       : { tone: 'good', text, result };
   } catch (error) {
+    const isConflict = error instanceof Rejection && error.code === 409;
     const isAnswered = error instanceof Rejection && error.code < 500 && error.code !== 429;
-    return { tone: 'bad', text: describeRequestError(error), ...(!isAnswered && { isUnanswered: true }) };
+    return {
+      tone: 'bad',
+      text: describeRequestError(error),
+      ...(isConflict && { isConflict }),
+      ...(!isAnswered && { isUnanswered: true }),
+    };
   }
 }

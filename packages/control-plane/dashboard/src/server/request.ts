@@ -21,9 +21,12 @@ export class Rejection extends Error {
  */
 export const serverUrl = (path: string): URL => new URL(`..${path}`, location.href);
 
-/** How long a response may take to begin. A write can wait for webhooks, and the status for its checks. */
+/** The path below which the dashboard's proxy runs Flotilla's commands. */
+export const answersPath = '/dashboard/answers/';
+
+/** How long a response may take to begin. A write can wait for webhooks, and a command for the nodes. */
 const patienceMs = (path: string, { method = 'GET' }: RequestInit): number =>
-  method !== 'GET' || path === '/flotilla/status' ? 60_000 : 10_000;
+  method !== 'GET' || path === '/flotilla/status' || path.startsWith(answersPath) ? 60_000 : 10_000;
 
 /**
  * Sends a request to the API server and returns the successful response.
@@ -41,7 +44,11 @@ export async function fetchFromServer(path: string, options: RequestInit = {}): 
   throw new Rejection(response.status, message);
 }
 
-export async function getJson<T>(path: string, signal: AbortSignal, accept = 'application/json'): Promise<T> {
+export async function getJson<T>(
+  path: string,
+  signal: AbortSignal | null = null,
+  accept = 'application/json',
+): Promise<T> {
   return parseExactJson(await (await fetchFromServer(path, { signal, headers: { accept } })).text()) as T;
 }
 

@@ -20,5 +20,12 @@ export function formatYamlDocument(document: Document<Node, boolean>, options: T
 /** Formats a value as YAML 1.1, which Kubernetes reads. Strings such as `0440` and `yes` need quotes in that version. */
 export function formatYaml(value: unknown, { sortsKeys = false } = {}): string {
   const options = { compat: 'yaml-1.1', aliasDuplicateObjects: false, sortMapEntries: sortsKeys };
-  return formatYamlDocument(new Document(value, options));
+  const document = new Document(value, options);
+  visit(document, {
+    Scalar(_, node) {
+      // Without quotes, this is YAML's merge key.
+      if (node.value === '<<') node.type = 'QUOTE_DOUBLE';
+    },
+  });
+  return formatYamlDocument(document);
 }

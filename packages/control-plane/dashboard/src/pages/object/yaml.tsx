@@ -19,12 +19,12 @@ import {
   formatYaml,
   isOvertaken,
   mergeDraft,
-  rebaseDraft,
+  sendDraft,
   typingPauseMs,
   writablePart,
 } from '../../server/drafts.ts';
+import { describeRequestError } from '../../server/request.ts';
 import { useIsAllowed } from '../../server/use-permissions.ts';
-import { replaceObject } from '../../server/writes.ts';
 
 /**
  * The unsaved edits, by the name of their object. They are kept outside the component, so that they survive switching to
@@ -61,17 +61,25 @@ export function Yaml(props: Props): VNode {
     drafts.set(key, { base: object, ...draft, text });
     setState({});
   };
-  const merge = (): void => {
-    const merged = draft && mergeDraft(draft, object);
-    if (merged) drafts.set(key, merged);
-    setState(merged ? {} : { verdict: { tone: 'bad', text: 'Only valid YAML can be merged.' } });
+  const merge = async (): Promise<void> => {
+    try {
+      const merged = draft && (await mergeDraft(draft, object));
+      // The user may have typed while the schema was read.
+      if (drafts.get(key) !== draft) return;
+      if (merged) drafts.set(key, merged);
+      setState(merged ? {} : { verdict: { tone: 'bad', text: 'Only valid YAML can be merged.' } });
+    } catch (error) {
+      setState({
+        verdict: { tone: 'bad', text: `Failed to read the schema for the merge: ${describeRequestError(error)}` },
+      });
+    }
   };
   const finish = (outcome?: Verdict): void => {
     drafts.delete(key);
     setState({ verdict: outcome });
   };
   const apply = async (): Promise<void> => {
-    if (draft) await replaceObject(object, { yaml: rebaseDraft(draft, object), dryRun: false });
+    if (draft) await sendDraft(draft, object, { dryRun: false });
     finish({ tone: 'good', text: 'Applied.' });
   };
   const unanswered = verdict?.isUnanswered && verdict;
@@ -83,6 +91,11 @@ export function Yaml(props: Props): VNode {
     return () => clearTimeout(timer);
   }, [draft, resourceVersion, unanswered]);
 
+  const conflicts = draft?.conflicts?.map((field) => (
+    <Notice key={field} tone="bad">
+      Somebody else has changed {field} too. Your value replaces theirs.
+    </Notice>
+  ));
   return (
     <section aria-label="Editor">
       <Editor
@@ -91,6 +104,7 @@ export function Yaml(props: Props): VNode {
         isReadOnly={readOnly !== undefined}
         onEdit={edit}
       />
+      {conflicts}
       <div class="bar">
         <p role="status" class={verdict ? `notice ${verdict.tone}` : 'quiet'}>
           {verdict?.text ??
@@ -98,7 +112,9 @@ export function Yaml(props: Props): VNode {
             'The server validates your changes as you type. You see a diff before they are applied.'}
         </p>
         <div class="buttons">
-          {draft && isOvertaken(draft, object) && <button onClick={merge}>Merge</button>}
+          {draft && (isOvertaken(draft, object) || verdict?.isConflict) && (
+            <button onClick={() => void merge()}>Merge</button>
+          )}
           <button disabled={!draft} onClick={() => finish()}>
             Discard
           </button>
@@ -109,11 +125,7 @@ export function Yaml(props: Props): VNode {
             whyDisabled={verdict?.result ? undefined : 'There is no valid change'}
             run={apply}
           >
-            {draft?.conflicts?.map((field) => (
-              <Notice key={field} tone="bad">
-                Somebody else has changed {field} too. Your value replaces theirs.
-              </Notice>
-            ))}
+            {conflicts}
             {verdict?.result ? (
               <Diff before={writablePart(object)} after={writablePart(verdict.result)} />
             ) : (
