@@ -1,4 +1,4 @@
-/** Tests the dashboard's Machines page on a cluster of `flotilla init` and `flotilla join`, in Chromium. */
+/** Tests the dashboard on a cluster of `flotilla init` and `flotilla join`, in Chromium. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { chromium } from 'playwright-core';
@@ -8,8 +8,23 @@ import { missingTools } from '../../support/tools.ts';
 import { linkIn, shows } from '../workloads/dashboard/browser.ts';
 import { printedJoinString, startMachine } from './machines.ts';
 
+/** The pod makes the scheduler choose the claim's node, although its image does not exist. */
+const claimOnWorker = `
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: { name: data }
+spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Mi } } }
+---
+apiVersion: v1
+kind: Pod
+metadata: { name: user }
+spec:
+  nodeSelector: { kubernetes.io/hostname: w }
+  volumes: [{ name: data, persistentVolumeClaim: { claimName: data } }]
+  containers: [{ name: main, image: none, imagePullPolicy: Never, volumeMounts: [{ name: data, mountPath: /data }] }]`;
+
 void t.test(
-  "the Machines page shows each machine's role, certificates and last snapshot",
+  "the dashboard shows each machine's role, certificates and last snapshot, and a claim's node",
   { skip: hostsMissing() || missingTools('chromium') },
   async (t) => {
     const hosts = await openHosts(t);
@@ -35,6 +50,10 @@ void t.test(
     await shows(t, rows, new RegExp(`^wReady${w.address}.*worker\\d{4}-\\d\\d-\\d\\d$`));
     await shows(t, page.locator('section[aria-label="Store"] tbody tr'), /^a.*leader/);
     await shows(t, page.locator('section[aria-label="Last backup"]'), 'None');
+    await a.sh(`flotilla apply -f - <<'END'\n${claimOnWorker}\nEND`);
+    await page.goto(`${link}#/PersistentVolumeClaim/default/data`);
+    await shows(t, page.locator('section[aria-label="Storage"] tbody tr'), /^w(present|unused)/);
+    await page.goto(`${link}#/machines`);
     await w.powerOff();
     await shows(t, rows, /^wNot ready/);
   },

@@ -1,26 +1,20 @@
 /** End-to-end tests of the dashboard, using Chromium against a real cluster. */
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { buildKubeconfig, loadKubeconfig } from '@flotilla/api-client';
 import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
-import t, { type Test } from 'tap';
+import t from 'tap';
 import { WebSocket } from 'ws';
-import {
-  type ClusterShape,
-  exampleManifest,
-  flotillaCommand,
-  smallCluster,
-  startCluster,
-} from '../../support/cluster.ts';
+import { type ClusterShape, exampleManifest, smallCluster, startCluster } from '../../support/cluster.ts';
 import { missingTools } from '../../support/tools.ts';
 import { testAnswers } from './dashboard/answers.ts';
 import { testBatch } from './dashboard/batch.ts';
-import { fitsScreens, linkIn, openDashboard, shows } from './dashboard/browser.ts';
+import { fitsScreens, linkIn, openDashboard, shows, startCommand } from './dashboard/browser.ts';
 import { testChanges } from './dashboard/changes.ts';
 import { testDrafts } from './dashboard/drafts.ts';
+import { testExplanations, testExtensions } from './dashboard/explanations.ts';
 import { testPods } from './dashboard/pods.ts';
 
 /**
@@ -28,22 +22,6 @@ import { testPods } from './dashboard/pods.ts';
  * all rows would have over 4,000 elements.
  */
 const manyPods = 1000;
-
-/**
- * Starts a `flotilla` command that runs until the test ends. Returns a function that returns the command's output so
- * far.
- */
-function startCommand(t: Test, ...args: string[]): () => string {
-  const child = spawn(process.execPath, [flotillaCommand, ...args], { stdio: ['ignore', 'pipe', 'ignore'] });
-  const ended = once(child, 'exit');
-  let printed = '';
-  child.stdout.setEncoding('utf8').on('data', (text: string) => (printed += text));
-  t.teardown(async () => {
-    child.kill('SIGINT');
-    await ended;
-  });
-  return () => printed;
-}
 
 t.test(
   'the dashboard displays and changes a running cluster in a real browser',
@@ -84,7 +62,7 @@ t.test(
         await kubectl(`run picky --image=none --overrides=${JSON.stringify(picky)}`);
         await shows(t, rows('Needs attention'), /picky.*Unschedulable.*didn't match Pod's node affinity/);
         await kubectl('run crashing --image=none --image-pull-policy=Never --command -- false');
-        await shows(t, rows('Needs attention'), /CrashLoopBackOff.*Container crashing exited with code 1/);
+        await shows(t, rows('Needs attention'), /CrashLoopBackOff.*container crashing last exited with code 1/);
         await page.reload();
         await shows(t, rows('Findings'), /workload-down.*pod picky is Pending.*flotilla why picky/);
         t.equal(
@@ -94,7 +72,7 @@ t.test(
         await fitsScreens(t, page, 'overview');
         await kubectl('delete pod crashing');
         await kubectl('delete pod picky --wait=false');
-        await shows(t, rows('Needs attention'), /picky.*finalizers: example.com\/hold/);
+        await shows(t, rows('Needs attention'), /picky.*the finalizer example.com\/hold/);
       },
     );
 
@@ -153,6 +131,11 @@ t.test(
     await testChanges(t, dashboard);
     await testDrafts(t, dashboard);
     await testPods(t, dashboard);
+    await testExplanations(t, dashboard);
+
+    await t.test('the dashboard shows the objects of add-ons and of device drivers', (t) =>
+      testExtensions(t, dashboard),
+    );
 
     await t.test('the dashboard has only the permissions of the kubeconfig that it was started with', async (t) => {
       await kubectl('create serviceaccount guest');
@@ -188,10 +171,17 @@ t.test(
       // The dashboard's proxy needs a process of its own, because it must not hang too.
       await page.goto(await linkIn(startCommand(t, 'dashboard', '--kubeconfig', cluster.kubeconfig)));
       await shows(t, page.locator('.tiles .good'), 'Nodes ready');
+      await kubectl('create configmap late');
+      await page.goto(page.url().replace(/#.*|$/, '#/ConfigMap/default/late'));
+      await press('Delete');
       const pid = cluster.pidOf('apiserver-1');
       process.kill(pid, 'SIGSTOP');
       try {
-        await shows(t, page.getByRole('alert'), /not responding.*flotilla dashboard prints a new one/);
+        await press('Delete');
+        await shows(t, dashboard.dialog, 'Closing this dialog does not stop it.CloseDelete');
+        await press('Close');
+        await follow('Overview');
+        await shows(t, page.getByRole('alert'), /not responding\. This page.*flotilla dashboard prints a new one/);
         t.equal(await page.locator('main .good').count(), 0);
         t.notMatch(await page.locator('main').textContent(), /All is well|Nothing is pending/);
       } finally {
@@ -233,6 +223,11 @@ t.test(
       t.teardown(() => cluster.kill('store-3', 'SIGCONT'));
       await shows(t, rows('Store'), /\ddown/);
       await fitsScreens(t, page, 'member-down');
+      cluster.kill('store-2', 'SIGSTOP');
+      t.teardown(() => cluster.kill('store-2', 'SIGCONT'));
+      await shows(t, page.getByRole('alert'), 'store has no quorum');
+      t.equal(await page.locator('main .good').count(), 0, 'without a quorum, nothing is healthy');
+      await fitsScreens(t, page, 'no-quorum');
     });
 
     t.strictSame(crashes, [], 'no script of the page failed');

@@ -2,7 +2,7 @@
 import { OperatingError, errorMessageOf, jsonText, textTable } from '@flotilla/base';
 import { listProjects } from '@flotilla/compose/project';
 import { type ClusterRequest, withProjectCluster } from './session/project-cluster.ts';
-import { listReplicas } from './ps.ts';
+import { listReplicas } from '@flotilla/compose/commands/replica-rows';
 
 export interface LsFlags {
   readonly all?: boolean;

@@ -5,6 +5,8 @@
  * Every user of the machine and every web page can connect to loopback, so each path must begin with a secret that
  * appears only in the printed link. A cookie would not be safe, because browsers send cookies to all ports of a host,
  * including ports that pods publish.
+ *
+ * The proxy itself answers the paths below `dashboard/answers/`, with the code of Flotilla's commands.
  */
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
@@ -57,27 +59,27 @@ export async function startDashboardProxy(kubeconfig: string, port = 0): Promise
   });
   const prefix = `/${randomBytes(16).toString('base64url')}/`;
 
-  /**
-   * Starts forwarding the browser's request to the API server. Returns undefined if the request's path lacks the secret
-   * prefix that grants access to this proxy.
-   */
-  const forward = ({ url = '', method, headers }: IncomingMessage, more = {}): ClientRequest | undefined => {
-    if (!timingSafeEqual(Buffer.from(url.slice(0, prefix.length).padEnd(prefix.length), 'latin1'), Buffer.from(prefix)))
-      return undefined;
+  const hasSecret = ({ url = '' }: IncomingMessage): boolean =>
+    timingSafeEqual(Buffer.from(url.slice(0, prefix.length).padEnd(prefix.length), 'latin1'), Buffer.from(prefix));
+  /** Starts forwarding the browser's request to the API server. */
+  const forward = ({ url = '', method, headers }: IncomingMessage, more = {}): ClientRequest => {
     const sent = { ...chosen(headers, requestHeaders), ...more, ...(token && { authorization: `Bearer ${token}` }) };
     return httpsRequest(apiServer, { agent, method, path: url.slice(prefix.length - 1), headers: sent });
   };
 
   const server = createServer((request, response) => {
-    const call = forward(request);
-    if (call) relayResponse(request.pipe(call), response);
-    else
+    const [, question] = /^dashboard\/answers\/(.*)/.exec(request.url?.slice(prefix.length) ?? '') ?? [];
+    if (!hasSecret(request))
       refuse(response, 403, `This link is not valid, or not any more. \`${ownCommand} dashboard\` prints a new one.`);
+    else if (question === undefined) relayResponse(request.pipe(forward(request)), response);
+    else
+      sendAnswer(question, kubeconfig, response).catch((error: unknown) =>
+        refuse(response, 502, errorMessageOf(error)),
+      );
   });
   server.on('upgrade', (request: IncomingMessage, socket: Socket) => {
     socket.on('error', () => socket.destroy());
-    const call = forward(request, upgradeHeaders);
-    if (call) relayWebSocket(call.end(), socket);
+    if (hasSecret(request)) relayWebSocket(forward(request, upgradeHeaders).end(), socket);
     else socket.destroy();
   });
   const connections = limitConnections(server, { name: 'dashboard', isProxy: true });
@@ -122,6 +124,19 @@ function chosen(headers: IncomingHttpHeaders, names: RegExp): IncomingHttpHeader
 function refuse(response: ServerResponse, code: number, sentence: string): void {
   if (response.headersSent) response.destroy();
   else response.writeHead(code, { 'content-type': 'text/plain; charset=utf-8' }).end(sentence);
+}
+
+async function sendAnswer(question: string, kubeconfig: string, response: ServerResponse): Promise<void> {
+  const gone = new AbortController();
+  response.on('close', () => gone.abort());
+  const { answerDashboard } = await import('./answers.ts');
+  const { status, body } = await answerDashboard(question, { kubeconfig, signal: gone.signal });
+  const headers = {
+    'content-type': 'application/json',
+    'x-content-type-options': 'nosniff',
+    'cache-control': 'no-store',
+  };
+  response.writeHead(status, headers).end(JSON.stringify(body));
 }
 
 function relayResponse(call: ClientRequest, response: ServerResponse): void {

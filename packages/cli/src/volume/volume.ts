@@ -23,6 +23,7 @@ import {
 import { connectionTo } from '@flotilla/api-client/raw-connection';
 import { type KubeconfigOptions, nameKey } from '@flotilla/api-client';
 import { confirmLoss } from '../terminal/ask.ts';
+import { describeClaim } from '../terminal/claim-row.ts';
 import { timeText } from '../terminal/units.ts';
 import { type KubeconfigChoice, chooseKubeconfig, publishedKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import { withClient } from '../cluster-choice/with-client.ts';
@@ -133,14 +134,10 @@ function claimTable(claims: readonly ClaimInfo[], namespace: string | undefined)
     return namespace === undefined
       ? 'There are no claims.'
       : `There are no claims in namespace ${namespace}; -A lists all namespaces.`;
-  const rows = claims.map(({ namespace: own, name, node, state, heldFor, awaitsData, usedBytes, lastBackupMs }) => [
-    own,
-    name,
-    node ?? '-',
-    heldFor === undefined ? `${state}${awaitsData ? ', awaits its data' : ''}` : `${state}, held for ${heldFor}`,
-    usedBytes === undefined ? '-' : sizeText(usedBytes),
-    lastBackupMs === undefined ? 'never' : timeText(lastBackupMs),
-  ]);
+  const rows = claims.map((claim) => {
+    const { node = '-', state, used = '-', lastBackup } = describeClaim(claim);
+    return [claim.namespace, claim.name, node, state, used, lastBackup];
+  });
   const notes = claims.flatMap(({ problem }) => (problem === undefined ? [] : [`! ${problem}`]));
   const table = textTable([['NAMESPACE', 'CLAIM', 'NODE', 'STATE', 'USED', 'LAST BACKUP'], ...rows]);
   return [table, ...(notes.length === 0 ? [] : [notes.map(blankControlCharacters).join('\n')])].join('\n\n');

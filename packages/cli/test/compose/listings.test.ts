@@ -3,7 +3,8 @@ import { exited, running, scriptSession, service, toState } from '../support/scr
 import { imageHealthcheckCondition } from '@flotilla/api';
 import t from 'tap';
 import { listImages } from '../../dist/compose/images.js';
-import { listReplicas, port, ps } from '../../dist/compose/ps.js';
+import { listReplicas } from '@flotilla/compose/commands/replica-rows';
+import { port, ps } from '../../dist/compose/ps.js';
 import { formatRows } from '../../dist/terminal/row-format.js';
 import { findOrphanServices, isStopped } from '@flotilla/compose/commands/session/selection';
 import { container } from '../support/compose.ts';

@@ -282,6 +282,7 @@ export { type SelectorResult, compileDeviceSelector } from './scheduling/device-
 export { namedNodes, requiredNodeMatcher, selectorMatcher, termMatcher } from './scheduling/node-selector.ts';
 export type { NodeMatcher } from './scheduling/node-selector.ts';
 export { tolerates } from './scheduling/toleration.ts';
+export type { ClaimPlace, ComposeService, DashboardAnswers } from './explain/dashboard-answers.ts';
 export { type Readiness, assessReadiness } from './readiness.ts';
 export { queryFlag } from './query-flag.ts';
 export type { FieldLabels, Part, Resource, Strategy, Subresource, Verb } from './resource.ts';

@@ -8,9 +8,11 @@ import { Menu, mainPages, pages } from './menu.tsx';
 import { type Route, linkTo, useRoute } from './objects/route.ts';
 import { KindPage } from './pages/kinds.tsx';
 import { ObjectPage } from './pages/object/page.tsx';
+import { withCode } from './parts/card.tsx';
 import { Notice, Outage } from './parts/marks.tsx';
 import { NamespaceChoice } from './parts/namespace-choice.tsx';
 import { findServedResource, useDiscovery } from './server/discovery.ts';
+import { useOutage } from './server/use-outage.ts';
 import { useMayCreate } from './server/use-permissions.ts';
 import { useUsage } from './server/use-usage.ts';
 
@@ -18,6 +20,7 @@ function Dashboard(): VNode {
   const route = useRoute();
   const { place, namespace } = route;
   const discovery = useDiscovery();
+  const outage = useOutage(discovery);
   // Collect resource usage on every page, so that a chart already has past samples when it is first shown.
   useUsage(namespace);
   const mayCreate = useMayCreate(namespace);
@@ -57,13 +60,8 @@ function Dashboard(): VNode {
         </footer>
       </header>
       <main>
-        {discovery.problem !== undefined && (
-          <Notice tone="bad">
-            {discovery.problem} This page may be outdated. A link ends with the command that has printed it, and{' '}
-            <code>flotilla dashboard</code> prints a new one.
-          </Notice>
-        )}
-        <Outage.Provider value={discovery.problem !== undefined}>
+        {outage !== undefined && <Notice tone="bad">{withCode(outage)}</Notice>}
+        <Outage.Provider value={outage !== undefined}>
           {discovery.value && <Content key={key} {...route} />}
         </Outage.Provider>
       </main>

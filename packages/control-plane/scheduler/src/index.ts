@@ -12,6 +12,7 @@ export {
 } from './config/configuration.ts';
 export { type NodeExplanation, explainPod } from './explain/explain-pod.ts';
 export { explainGroup } from './explain/explain-group.ts';
+export { explainWaits } from './explain/explain-waits.ts';
 export { forecastPlacement } from './explain/forecast.ts';
 export { amountText, nearestMiss } from './framework/nearest-miss.ts';
 export { profileFor, loadProfiles } from './explain/profiles.ts';

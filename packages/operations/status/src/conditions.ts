@@ -6,33 +6,25 @@ import { shellWord } from '@flotilla/base';
 import {
   type Finding,
   type KubeObject,
-  type Service,
   type StatusReport,
   controllerOf,
-  findCondition,
   isFinished,
   kinds,
   pods,
   servedSubresources,
 } from '@flotilla/api';
+import {
+  type FindWarning,
+  type Condition,
+  type Inspected,
+  describeFailure,
+  explainDeletion,
+  hasJobEnded,
+  listFailures,
+} from '@flotilla/api/explanations';
 import { unlessNotFound } from '@flotilla/api-client';
-import { portsErrorCondition, servedCondition, serviceUrls } from '@flotilla/api/urls';
 import { findingAbout } from './checks.ts';
-import { type FindWarning, type Visit, groupBy } from './inventory.ts';
-
-type Condition = Readonly<Partial<Record<'type' | 'status' | 'reason' | 'message' | 'lastTransitionTime', string>>>;
-
-interface Inspected extends KubeObject {
-  readonly spec?: { readonly replicas?: number; readonly suspend?: boolean };
-  readonly status?: {
-    readonly conditions?: readonly Condition[];
-    readonly phase?: string;
-    readonly message?: string;
-    readonly active?: unknown;
-    readonly lastScheduleTime?: string;
-    readonly lastSuccessfulTime?: string;
-  };
-}
+import { type Visit, groupBy } from './inventory.ts';
 
 interface Circumstances {
   readonly nowMs: number;
@@ -41,14 +33,10 @@ interface Circumstances {
   readonly draining: ReadonlySet<string | undefined>;
 }
 
-const badIfFalse = /^(Ready|Available|Established|NamesAccepted|Progressing|AbleToScale|ScalingActive)$/;
-const badIfTrue = /(Failed|Failure|Error|Stalled|Blocked|Dangling)$/;
 /** How long a state may last before it is reported. New pods have no metrics for a minute or two. */
 const graceMs = { condition: 10_000, deletion: 30_000, metrics: 180_000 };
 /** A failure that is final, such as a Job's, is history after this time. */
 const historyMs = 86_400_000;
-/** A controller that still fails has repeated its Event within this time. */
-const longestRetryMs = 1_000_000;
 
 export async function checkConditions({ list, readWarnings, clock }: Visit): Promise<StatusReport> {
   const withStatus = kinds.filter((kind) => servedSubresources(kind).some(({ name }) => name === 'status'));
@@ -79,17 +67,14 @@ export function objectFindings(objects: readonly Inspected[], circumstances: Cir
     if (object.metadata.deletionTimestamp !== undefined) return judgeDeletion(object, circumstances) ?? [];
     // The conditions of pods and nodes have checks of their own, which know their owners and causes.
     if (['Pod', 'Node'].includes(object.kind) || isTurnedOff(object) || superseded.has(object)) return [];
-    const problem = describeFailure(object, circumstances);
+    const failures = listFailures(object).filter((one) => isCurrent(one, object, circumstances.nowMs));
+    const problem = describeFailure(object, { ...circumstances, failures });
     const code = object.kind === 'APIService' ? 'extension-failing' : 'object-failing';
     return problem === undefined ? [] : findingAbout(object, code, problem);
   });
 }
 
 const isTurnedOff = ({ spec }: Inspected): boolean => spec?.replicas === 0 || spec?.suspend === true;
-
-const hasEnded = ({ status }: Inspected): boolean =>
-  status?.conditions?.some((one) => (one.type === 'Complete' || one.type === 'Failed') && one.status === 'True') ===
-  true;
 
 /** Finds the ReplicaSets whose Deployment repeats their conditions, and the Jobs of a CronJob that no longer matter. */
 function findSuperseded(objects: readonly Inspected[]): ReadonlySet<Inspected> {
@@ -100,52 +85,22 @@ function findSuperseded(objects: readonly Inspected[]): ReadonlySet<Inspected> {
     if (owner.kind === 'Deployment' || isTurnedOff(owner)) return all;
     if (owner.kind !== 'CronJob') return [];
     const lastSuccessMs = Date.parse(owner.status?.lastSuccessfulTime ?? '') || 0;
-    const latestMs = all.filter(hasEnded).reduce((ms, job) => Math.max(ms, createdMs(job)), lastSuccessMs);
+    const latestMs = all.filter(hasJobEnded).reduce((ms, job) => Math.max(ms, createdMs(job)), lastSuccessMs);
     return all.filter((job) => createdMs(job) < latestMs);
   };
   return new Set(objects.flatMap(supersededBy));
 }
 
-function describeFailure(object: Inspected, { nowMs, findWarning }: Circumstances): string | undefined {
-  const { conditions = [], phase, message, active } = object.status ?? {};
-  const bad = conditions.find((one) => isFailure(one, object, nowMs));
-  if (bad) return [`has the condition ${bad.type}=${bad.status}`, bad.reason, bad.message].filter(Boolean).join(': ');
-  if (phase === 'Failed') return `has failed: ${message ?? 'no reason is given'}`;
-  if (object.kind === 'CronJob') {
-    // The Event of a first attempt may be a little younger than the scheduled time of a Job that did start.
-    const sinceMs = (Date.parse(object.status?.lastScheduleTime ?? '') || 0) + 59_000;
-    const why = findWarning(
-      object,
-      /^(FailedCreate|UnparseableSchedule)$/,
-      ({ lastTimestamp }) => Date.parse(lastTimestamp ?? '') > Math.max(sinceMs, nowMs - longestRetryMs),
-    );
-    return why && `can't start its Job: ${why}`;
-  }
-  const isWaiting = phase === 'Pending' || (object.kind === 'Job' && !active && !hasEnded(object));
-  const warning = isWaiting ? findWarning(object, /Failed|Mismatch/) : undefined;
-  return warning && `is pending: ${warning}`;
-}
-
-function isFailure(
-  { type = '', status, reason = '', message = '', lastTransitionTime }: Condition,
+/** True if a failing condition has lasted long enough to be reported, and is not yet history. */
+function isCurrent(
+  { type, status, reason = '', message = '', lastTransitionTime }: Condition,
   object: Inspected,
   nowMs: number,
 ): boolean {
-  const isBad =
-    status === 'True' ? badIfTrue.test(type) : status === 'False' && (badIfFalse.test(type) || reason === 'SyncFailed');
-  // A Deployment is unavailable while it scales up, and an autoscaler is inactive while its target is scaled to zero.
-  if (!isBad || reason === 'MinimumReplicasUnavailable' || reason === 'ScalingDisabled') return false;
-  if (object.kind === 'Service' && type === portsErrorCondition && isServedElsewhere(object as Service)) return false;
   const ageMs = nowMs - Date.parse(lastTransitionTime ?? object.metadata.creationTimestamp ?? '');
   if (type === 'Failed') return ageMs < historyMs || controllerOf(object)?.kind === 'CronJob';
   if (reason.endsWith('ResourceMetric') && !message.includes('missing request')) return ageMs > graceMs.metrics;
   return status === 'True' || ageMs > graceMs.condition;
-}
-
-/** A local cluster that can't listen at a Service's own address, as on macOS, serves its ports at another one. */
-function isServedElsewhere(service: Service): boolean {
-  const hasLocalUrls = findCondition(service, servedCondition) !== undefined;
-  return hasLocalUrls && serviceUrls(service).length >= (service.spec.ports?.length ?? 0);
 }
 
 function judgeDeletion(object: Inspected, { nowMs, draining }: Circumstances): Finding | undefined {
@@ -157,15 +112,6 @@ function judgeDeletion(object: Inspected, { nowMs, draining }: Circumstances): F
     return findingAbout(object, 'object-failing', 'has been deleted, and exists only as long as a pod uses it', remedy);
   }
   if (ageMs <= graceMs.deletion) return undefined;
-  const reasons = [
-    ...finalizers.map((finalizer) => `it waits for the finalizer ${finalizer}`),
-    ...(object.status?.conditions ?? [])
-      .filter(({ type = '', status }) => status === 'True' && /Deletion|Remaining/.test(type))
-      .map(({ message }) => message),
-  ];
-  return findingAbout(
-    object,
-    'object-failing',
-    `is stuck in Terminating${reasons.length > 0 ? ': ' : ''}${reasons.join('; ')}`,
-  );
+  const reasons = explainDeletion(object);
+  return findingAbout(object, 'object-failing', `is stuck in Terminating${reasons && `: ${reasons}`}`);
 }

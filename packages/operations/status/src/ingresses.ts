@@ -22,11 +22,12 @@ import {
   ownIngresses,
   services,
 } from '@flotilla/api';
+import type { FindWarning } from '@flotilla/api/explanations';
 import { keyOf } from '@flotilla/api-client';
 import { isOwnAddress } from '@flotilla/base';
 import { counted, findingAbout, mergeReports } from './checks.ts';
 import { type EntryPoint, fetchCertificate, foreignAnswer, judgeCertificate, sendProbe } from './ingress-probes.ts';
-import { type FindWarning, type Visit, hasSettled, takeFairly } from './inventory.ts';
+import { type Visit, hasSettled, takeFairly } from './inventory.ts';
 import { findLastingFailure, noAnswer } from './port-probes.ts';
 import { isExcludedFromBalancers } from './service-paths.ts';
 import { describePolicies, findIsolatingPolicies, hasSelector, readNeighborhoods } from './services.ts';

@@ -1,14 +1,8 @@
 /** Lists the objects that the checks read, each kind at most once in a run. */
-import { type Event, type KubeObject, type Pod, events } from '@flotilla/api';
+import { type KubeObject, type Pod, events } from '@flotilla/api';
+import { type FindWarning, indexWarnings } from '@flotilla/api/explanations';
 import type { ApiClient, ResourceType } from '@flotilla/api-client';
 import type { CheckContext } from './checks.ts';
-
-/** Returns the message of an object's latest Warning Event that has one of the given reasons, and passes the filter. */
-export type FindWarning = (
-  object: Pick<KubeObject, 'metadata'>,
-  reasons: RegExp,
-  filter?: (event: Event) => boolean,
-) => string | undefined;
 
 interface Inventory {
   /** Lists all objects of a kind. Pods keep only the parts of their spec that `trimPod` names. */
@@ -69,16 +63,6 @@ function trimPod({ spec }: Pod): Pod['spec'] {
     containers: trim(containers),
     initContainers: trim(initContainers),
   };
-}
-
-function indexWarnings(all: readonly Event[]): FindWarning {
-  const byTime = all.toSorted((a, b) => Date.parse(a.lastTimestamp ?? '') - Date.parse(b.lastTimestamp ?? ''));
-  // The key includes the Event's namespace, so that a tenant can't explain the objects of another namespace.
-  const byObject = groupBy(byTime, ({ metadata, involvedObject }) => `${metadata.namespace} ${involvedObject.uid}`);
-  return ({ metadata }, reasons, filter = () => true) =>
-    byObject
-      .get(`${metadata.namespace} ${metadata.uid}`)
-      ?.findLast((event) => reasons.test(event.reason ?? '') && filter(event))?.message;
 }
 
 export function groupBy<T, K>(items: readonly T[], keyOf: (item: T) => K): ReadonlyMap<K, readonly T[]> {

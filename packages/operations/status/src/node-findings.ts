@@ -10,6 +10,7 @@ import {
   internalAddressOf,
   isReady,
 } from '@flotilla/api';
+import { explainUnreadyNode, listNodeTroubles } from '@flotilla/api/explanations';
 import { isStarved } from '@flotilla/api-client/renewal';
 import { type CheckContext, counted } from './checks.ts';
 import { diskFindings } from './disks.ts';
@@ -142,9 +143,6 @@ function starvationFindings({ node, answer, notedStarvation }: SurveyedNode): re
   return [about(node, 'node-starved', cause, remedy)];
 }
 
-/** For every other condition of a node, the status True means a problem. */
-const goodIfTrue = /(?<!Not)(Ready|Healthy|Available)$/;
-
 const conditionRemedies: Readonly<Record<string, string>> = {
   DiskPressure: 'free space on its disks; the condition stays for a while after that',
   MemoryPressure: 'move or limit the pods that use its memory (see `flotilla top -A`), or add memory',
@@ -156,17 +154,14 @@ function conditionFindings(surveyed: SurveyedNode): readonly Finding[] {
   const { name } = node.metadata;
   const describe = `see \`kubectl describe node ${shellWord(name)}\`, and the log of its kubelet`;
   const hasFullDisk = reportedDiskFindings(surveyed).some(({ code }) => code === 'disk-full');
-  const present = (node.status?.conditions ?? [])
-    .filter(
-      ({ type, status }) => !goodIfTrue.test(type) && status === 'True' && !(type === 'DiskPressure' && hasFullDisk),
-    )
-    .map(({ type, message, reason }) => {
+  const present = listNodeTroubles(node)
+    .filter(({ type }) => !(type === 'DiskPressure' && hasFullDisk))
+    .map(({ type = '', message, reason }) => {
       const remedy = Object.hasOwn(conditionRemedies, type) ? conditionRemedies[type] : undefined;
       return about(node, 'node-condition', `node ${name} has ${type}: ${message ?? reason ?? ''}`, remedy ?? describe);
     });
   if (isReady(node)) return present;
-  const ready = findCondition(node, 'Ready');
-  const why = ready ? (ready.message ?? ready.reason ?? '') : 'its kubelet has not reported yet';
+  const why = explainUnreadyNode(node);
   return [about(node, 'node-not-ready', `node ${name} is not Ready: ${why}`, describe), ...present];
 }
 

@@ -1,6 +1,7 @@
 /** Decides whether a pod that is not ready is doing what its spec announces, or is stuck. */
 import { type Container, type ContainerStatus, type Pod, findCondition, podSummary } from '@flotilla/api';
-import { type FindWarning, hasSettled } from './inventory.ts';
+import { type FindWarning, podWarnings, startingStatus } from '@flotilla/api/explanations';
+import { hasSettled } from './inventory.ts';
 
 export interface Circumstances {
   readonly nowMs: number;
@@ -16,7 +17,6 @@ type PodState = 'expected' | 'late' | 'stuck';
 
 /** How long a pod may be late, without and with a Warning Event. */
 const lateMs = { unexplained: 120_000, warned: 60_000 };
-const startingStatus = /^(Pending|ContainerCreating|PodInitializing|Running|Init:\d+\/\d+)$/;
 /** A container is in a crash loop if it has been restarted this often, and its last run was shorter than this. */
 const crashLoop = { restarts: 2, runMs: 300_000 };
 /** As in Docker, a container has started successfully once it has run this long. */
@@ -25,8 +25,6 @@ const goodRunMs = 10_000;
 const stopMs = 60_000;
 /** The exit codes for SIGKILL, SIGTERM and a lost container, which a restart of the node also causes. */
 const stoppedCodes = new Set([137, 143, 255]);
-
-export const podWarnings = /^(Unhealthy|Failed(Mount|AttachVolume|CreatePodSandBox|PostStartHook))$/;
 
 export function judgePod(pod: Pod, circumstances: Circumstances): PodState {
   const { nowMs, findWarning } = circumstances;

@@ -27,11 +27,12 @@ import {
   services,
   statefulSets,
 } from '@flotilla/api';
+import type { FindWarning } from '@flotilla/api/explanations';
 import { keyOf, unlessNotFound } from '@flotilla/api-client';
 import { timeoutSignal } from '@flotilla/base';
 import { counted, describeCrossing, findingAbout, mergeReports } from './checks.ts';
 import { getDocument, withConnection } from './get-document.ts';
-import { type FindWarning, type Visit, groupBy, hasSettled, takeFairly } from './inventory.ts';
+import { type Visit, groupBy, hasSettled, takeFairly } from './inventory.ts';
 import { limitNotes, policyPortNotes } from './mistake-notes.ts';
 import { type PortReport, isPortReport, maxPortsPerNode, probePort } from './port-probes.ts';
 import {

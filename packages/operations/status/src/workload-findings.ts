@@ -11,7 +11,6 @@ import {
   controllerOf,
   daemonSets,
   deployments,
-  findCondition,
   isFinished,
   isReady,
   isTerminating,
@@ -19,9 +18,10 @@ import {
   pods,
   statefulSets,
 } from '@flotilla/api';
+import { type FindWarning, type Causes, explainUnreadyPod, isWaitingSilently } from '@flotilla/api/explanations';
 import { counted } from './checks.ts';
-import { type FindWarning, type Visit, groupBy } from './inventory.ts';
-import { isBetweenCrashes, judgePod, podWarnings } from './pod-state.ts';
+import { type Visit, groupBy } from './inventory.ts';
+import { isBetweenCrashes, judgePod } from './pod-state.ts';
 
 export interface Workload {
   readonly kind: string;
@@ -41,8 +41,14 @@ export async function checkWorkloads(visit: Visit): Promise<StatusReport> {
   const nowMs = visit.clock.wallMs();
   const active = all.filter((pod) => !isFinished(pod));
   const unready = active.filter((pod) => !isReady(pod) || isBetweenCrashes(pod, { nowMs, findWarning }));
+  const isHeldBack = (pod: Pod): boolean =>
+    isWaitingSilently(pod) && judgePod(pod, { nowMs, findWarning }) !== 'expected';
+  // The scheduler's code is loaded only if it is needed, because these checks run in the API server.
+  const waits = unready.some(isHeldBack)
+    ? await (await import('@flotilla/scheduler')).explainWaits(visit.api, visit.signal)
+    : undefined;
   const findings = [
-    ...workloadFindings(workloads, unready, nowMs, findWarning),
+    ...workloadFindings(workloads, unready, nowMs, { findWarning, waits }),
     ...failedPodFindings(all, nowMs),
     ...active
       .filter((pod) => pod.spec.restartPolicy === 'Never' && findWarning(pod, /^VolumeLost$/) !== undefined)
@@ -125,7 +131,7 @@ export function workloadFindings(
   workloads: readonly Workload[],
   unready: readonly Pod[],
   nowMs: number,
-  findWarning: FindWarning = () => undefined,
+  { findWarning = () => undefined, waits }: Partial<Causes> = {},
 ): readonly Finding[] {
   const states = new Map(unready.map((pod) => [pod, judgePod(pod, { nowMs, findWarning })]));
   const isStuck = (pod: Pod): boolean => states.get(pod) === 'stuck';
@@ -144,7 +150,7 @@ export function workloadFindings(
     const isOnCourse = ready > 0 || (pod !== undefined && states.get(pod) === 'expected');
     if (wanted === 0 || metadata.deletionTimestamp !== undefined || (isOnCourse && !isRejected && !hasStuckPod))
       return [];
-    const why = isRejected ? failure : pod && describePod(pod, findWarning);
+    const why = isRejected ? failure : pod && describePod(pod, { findWarning, waits });
     const cause = `${kind} ${namespace}/${name} has ${ready} of ${wanted} pods ready${why === undefined ? '' : `: ${why}`}`;
     const remedy = pod ? podRemedy(pod) : `see \`flotilla get events -n ${shellWord(namespace)}\``;
     return { code: 'workload-down', subject, cause, remedy };
@@ -155,7 +161,7 @@ export function workloadFindings(
   const ofOthers = [...examples]
     .filter(([owner, pod]) => !known.has(owner) && !isTerminating(pod) && isStuck(pod))
     .map(([subject, pod]): Finding => {
-      const cause = `in namespace ${pod.metadata.namespace}, ${describePod(pod, findWarning)}`;
+      const cause = `in namespace ${pod.metadata.namespace}, ${describePod(pod, { findWarning, waits })}`;
       return { code: 'workload-down', subject, cause, remedy: podRemedy(pod) };
     });
   return [...ofWorkloads, ...ofOthers];
@@ -172,37 +178,12 @@ function ownerSubject({ metadata }: Pod): string {
     : `${kind.toLowerCase()}/${metadata.namespace}/${name}`;
 }
 
-function describePod(pod: Pod, findWarning: FindWarning): string {
+function describePod(pod: Pod, causes: Causes): string {
   const { status } = podSummary(pod);
   const whileRunning = isReady(pod) ? 'crashing repeatedly' : 'not ready';
   const place = pod.spec.nodeName === undefined ? '' : ` on ${pod.spec.nodeName}`;
-  const why = explainPod(pod, findWarning)?.trim().replace(/\.$/, '');
+  const why = explainUnreadyPod(pod, causes)?.trim().replace(/\.$/, '');
   return `pod ${pod.metadata.name} is ${status === 'Running' ? whileRunning : status}${place}${why ? ` (${why})` : ''}`;
-}
-
-function explainPod(pod: Pod, findWarning: FindWarning): string | undefined {
-  if (pod.spec.nodeName === undefined)
-    return (
-      findCondition(pod, 'PodScheduled')?.message ??
-      findWarning(pod, /^FailedScheduling$/) ??
-      (pod.spec.schedulerName && `it waits for ${pod.spec.schedulerName}`)
-    );
-  const { initContainerStatuses = [], containerStatuses = [] } = pod.status ?? {};
-  const ofContainers = [...initContainerStatuses, ...containerStatuses]
-    .filter(({ ready }) => !ready || isReady(pod))
-    .flatMap(({ name, state, lastState }) => {
-      if (state?.waiting?.message && state.waiting.reason !== 'CrashLoopBackOff') return state.waiting.message;
-      const ended = state?.terminated ?? lastState?.terminated;
-      if (!ended && state?.running && initContainerStatuses.some((one) => one.name === name))
-        return `it waits for its init container ${name}`;
-      return ended ? `container ${name} last exited with code ${ended.exitCode}, ${ended.reason}` : [];
-    });
-  // Every node may read the findings, so the output of a tenant's probe or hook is left out.
-  const warning =
-    findWarning(pod, /^FailedPostStartHook$/) === undefined
-      ? findWarning(pod, podWarnings)?.replace(/(probe \w+).*/s, '$1')
-      : 'its postStart hook has failed';
-  return [ofContainers[0], warning].filter(Boolean).join('; ') || findCondition(pod, 'Ready')?.message;
 }
 
 function podRemedy({ metadata: { namespace, name }, spec, status }: Pod): string {

@@ -2,7 +2,8 @@
 import { type Pod, configMaps } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import t from 'tap';
-import { type FindWarning, createInventory } from '../dist/inventory.js';
+import type { FindWarning } from '@flotilla/api/explanations';
+import { createInventory } from '../dist/inventory.js';
 import { judgePod } from '../dist/pod-state.js';
 import { findMissingReference } from '../dist/references.js';
 import { failedPodFindings, workloadFindings } from '../dist/workload-findings.js';
@@ -56,7 +57,7 @@ void t.test('a pod is no problem while it does what its spec announces', async (
     const findWarning: FindWarning = (_, reasons, filter) =>
       reasons.test('Unhealthy') && filter?.({ message } as never) !== false ? message : undefined;
     t.equal(judgePod(one, { nowMs, findWarning }), expected, title);
-    t.equal(workloadFindings([workload], [one], nowMs, findWarning).length, expected === 'expected' ? 0 : 1, title);
+    t.equal(workloadFindings([workload], [one], nowMs, { findWarning }).length, expected === 'expected' ? 0 : 1, title);
   }
 });
 

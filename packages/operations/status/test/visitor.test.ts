@@ -1,6 +1,8 @@
 /** Tests how the results of connections, dry runs and conditions are judged, in broken and in unusual healthy states. */
 import { X509Certificate } from 'node:crypto';
-import { ApiError, type Finding } from '@flotilla/api';
+import { ApiError, type Finding, podGroups, pods } from '@flotilla/api';
+import { createMemoryServer } from '@flotilla/api-client';
+import { create, createReadyNode } from '@flotilla/api-client/test/support/objects';
 import { createManualClock, sleep } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
 import t, { type Test } from 'tap';
@@ -8,11 +10,11 @@ import { judgeRejection } from '../dist/admission.js';
 import { mergeReports } from '../dist/checks.js';
 import { objectFindings } from '../dist/conditions.js';
 import { judgeCertificate } from '../dist/ingress-probes.js';
-import { takeFairly } from '../dist/inventory.js';
+import { createInventory, takeFairly } from '../dist/inventory.js';
 import { checkMistakes, policyPortNotes } from '../dist/mistake-notes.js';
 import { findLastingFailure } from '../dist/port-probes.js';
 import { judgePlan, planService } from '../dist/services.js';
-import { workloadFindings } from '../dist/workload-findings.js';
+import { checkWorkloads, workloadFindings } from '../dist/workload-findings.js';
 
 const [nowMs, dayMs] = [Date.parse('2026-06-01'), 86_400_000];
 const ago = (seconds: number): string => new Date(nowMs - seconds * 1000).toISOString();
@@ -252,10 +254,37 @@ void t.test("one namespace can't use up the limit on probes", async (t) => {
 
 void t.test("a pod whose binding is denied is explained by the scheduler's Event", async (t) => {
   const pending = object('Pod', { spec: { containers: [] }, status: { phase: 'Pending' } });
-  const [finding] = workloadFindings([], [pending], nowMs, (_, reasons) =>
-    reasons.test('FailedScheduling') ? 'denied' : undefined,
-  );
+  const [finding] = workloadFindings([], [pending], nowMs, {
+    findWarning: (_, reasons) => (reasons.test('FailedScheduling') ? 'denied' : undefined),
+  });
   t.match(finding?.cause, 'is Pending (denied)');
+});
+
+void t.test('a pod that the scheduler holds back is explained by what it waits for', async (t) => {
+  const api = createMemoryServer().client();
+  await createReadyNode(api, 'a');
+  await create(api, podGroups, {
+    metadata: { namespace: 'default', name: 'gang' },
+    spec: { schedulingPolicy: { gang: { minCount: 2 } } },
+  });
+  const specs = {
+    a: { resourceClaims: [{ name: 'gpu', resourceClaimName: 'my-gpu' }] },
+    b: { schedulingGroup: { podGroupName: 'gang' } },
+    c: { schedulingGroup: { podGroupName: 'absent' } },
+    d: { schedulerName: 'other' },
+  };
+  for (const [name, spec] of Object.entries(specs))
+    await create(api, pods, {
+      metadata: { namespace: 'default', name },
+      spec: { containers: [{ name, image: name }], ...spec },
+    });
+  const { signal } = new AbortController();
+  const clock = { wallMs: () => Date.now() + dayMs };
+  const { findings } = await checkWorkloads({ ...createInventory(api, signal), api, signal, clock } as never);
+  t.match(
+    findings.map(({ cause }) => cause),
+    [/my-gpu/, /gang waits until 2 pods/, /absent does not exist/, /it waits for other/],
+  );
 });
 
 void t.test("a Job that blocks its CronJob, and a StatefulSet's missing Service, are noted", async (t) => {

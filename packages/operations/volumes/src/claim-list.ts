@@ -63,6 +63,8 @@ export interface ClaimInfo extends ClaimName {
 export interface ListOptions {
   /** The namespace whose claims are listed. Default: all namespaces. */
   readonly namespace?: string | undefined;
+  /** The name of the only claim to list. Default: all claims. */
+  readonly name?: string;
   /** Whether to also report each claim's used size, which walks all of its directories. Default: false. */
   readonly measures?: boolean;
   /** How long a kubelet may take to list its directories. Default: 15 s. */
@@ -71,10 +73,11 @@ export interface ListOptions {
 
 export async function listClaims(
   context: QuietContext,
-  { namespace, measures = false, silenceMs }: ListOptions = {},
+  { namespace, name, measures = false, silenceMs }: ListOptions = {},
 ): Promise<readonly ClaimInfo[]> {
   const { api, signal } = context;
-  const { items: claims } = await api.resource(persistentVolumeClaims).list({ namespace, signal });
+  const { items: all } = await api.resource(persistentVolumeClaims).list({ namespace, signal });
+  const claims = all.filter(({ metadata }) => name === undefined || metadata.name === name);
   if (claims.length === 0) return [];
   const { items } = await api.resource(persistentVolumes).list({ signal });
   const volumes = new Map(items.map((volume) => [volume.metadata.name, volume]));

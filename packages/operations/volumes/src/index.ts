@@ -14,6 +14,7 @@ export {
   readOrigin,
   recordBackup,
 } from './backup-record.ts';
+export { describeClaimDeletion } from './claim-deletion.ts';
 export { type ClaimInfo, listClaims } from './claim-list.ts';
 export { listDirectoryPods } from './claim-pods.ts';
 export type { ClaimName, VolumeContext } from './context.ts';

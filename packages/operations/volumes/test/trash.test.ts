@@ -5,6 +5,7 @@ import { describeFailure } from '@flotilla/base/test/support/bench';
 import t from 'tap';
 import {
   blockUncoveredClaims,
+  describeClaimDeletion,
   listClaims,
   listDetached,
   purgeDetached,
@@ -175,4 +176,20 @@ void t.test('status says how to purge a deleted claim that still fills its disk'
   c.kubelets.trash.set('a/.trash_pv_shop_hog', { content: 'old', record });
   c.kubelets.before['usage'] = () => ({ bytes: {}, suspended: ['.trash_pv_shop_hog'] });
   t.match(await volumeFindings(c.context), [{ subject: 'claim/shop/hog', remedy: /volume purge \w{8}/ }]);
+});
+
+void t.test("describeClaimDeletion tells the volume's policy, and how long the node keeps its trash", async (t) => {
+  const c = await createVolumeCluster('a');
+  const setPolicy = (policy: string) =>
+    c.volumes.patch({ name: 'pv-data' }, mergePatch({ spec: { persistentVolumeReclaimPolicy: policy } }));
+  await setPolicy('Delete');
+  const describe = async (trashMs?: number): Promise<string> => {
+    c.kubelets.before['list'] = () => ({ trashMs });
+    return (await describeClaimDeletion(c.context, data)).join(' ');
+  };
+  t.match(await describe(7_200_000), /deleted at once.*policy Delete.*trash for 2 hours.*undelete data -n default/);
+  t.match(await describe(), 'trash for a limited time');
+  t.match(await describe(0), 'the trash is turned off. This cannot be undone');
+  await setPolicy('Retain');
+  t.match(await describe(), 'policy Retain, so the volume and its data stay');
 });

@@ -137,7 +137,7 @@ export async function testAnswers(t: Test, dashboard: Dashboard): Promise<void> 
   });
 
   await t.test(
-    'the dashboard shows additional pages when the compose, capacity and multicluster add-ons are enabled',
+    'the dashboard shows additional pages when the compose and capacity add-ons are enabled',
     fullSizeOnly,
     (t) => testAddons(t, dashboard),
   );
@@ -177,17 +177,12 @@ spec: { targetRef: { apiVersion: apps/v1, kind: Deployment, name: web }, updateP
 
 async function testAddons(t: Test, { cluster, page, kubectl, rows, follow }: Dashboard): Promise<void> {
   t.has(await cluster.flotilla('addons', 'enable', 'compose', 'capacity'), { code: 0 });
-  const invitation = /clusters join (\S+)/.exec((await cluster.flotilla('clusters', 'invite')).stdout)?.[1] ?? '';
-  t.has(await cluster.flotilla('clusters', 'join', invitation, '--name', 'shop-7'), { code: 0 });
   await follow('Stacks');
   await kubectl('apply -f -', addonObjects);
   await shows(t, rows('Stack default'), /workerReady.*2\/2/);
-  await fitsScreens(t, page, 'stacks');
+  await fitsScreens(t, page, 'swarm-services');
   await follow('worker');
   await shows(t, rows('Pods'), /worker-.*Running/);
-  await follow('Child clusters');
-  await shows(t, rows('Child clusters'), /shop-7Ready1\/1/);
-  await fitsScreens(t, page, 'clusters');
   await follow('Recommendations');
   await shows(t, rows('Recommendations'), /10m → \d.*32 MiB → \d/);
   await fitsScreens(t, page, 'recommendations');

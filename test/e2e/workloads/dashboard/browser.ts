@@ -2,13 +2,14 @@
  * Opens a cluster's dashboard in Chromium, and provides the functions that the dashboard tests use to drive it. If the
  * environment variable PICTURES names a directory, `fitsScreens` saves a screenshot of each page there.
  */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { join } from 'node:path';
 import { fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import { type Locator, type Page, chromium } from 'playwright-core';
 import type { Test } from 'tap';
-import { type Cluster, runCommand } from '../../../support/cluster.ts';
+import { type Cluster, flotillaCommand, runCommand } from '../../../support/cluster.ts';
 
 export interface Dashboard {
   readonly cluster: Cluster;
@@ -29,6 +30,22 @@ export interface Dashboard {
   press(button: string): Promise<void>;
   /** Confirms the open dialog, and waits until its action has succeeded. */
   confirm(): Promise<void>;
+}
+
+/**
+ * Starts a `flotilla` command that runs until the test ends. Returns a function that returns the command's output so
+ * far.
+ */
+export function startCommand(t: Test, ...args: string[]): () => string {
+  const child = spawn(process.execPath, [flotillaCommand, ...args], { stdio: ['ignore', 'pipe', 'ignore'] });
+  const ended = once(child, 'exit');
+  let printed = '';
+  child.stdout.setEncoding('utf8').on('data', (text: string) => (printed += text));
+  t.teardown(async () => {
+    child.kill('SIGINT');
+    await ended;
+  });
+  return () => printed;
 }
 
 export async function linkIn(printed: () => string): Promise<string> {

@@ -29,7 +29,7 @@ export async function testChanges(t: Test, dashboard: Dashboard): Promise<void> 
       // A concurrent change by another client makes the editor report a conflict. Reverting that change clears the
       // conflict.
       await kubectl('label service idle other=writer');
-      await shows(t, page.getByRole('status'), 'the object has been modified');
+      await shows(t, page.getByRole('status'), 'Choose Merge');
       await kubectl('label service idle other-');
       await press('Apply');
       await shows(t, dialog.locator('.cm-deletedChunk'), 'port: 80');

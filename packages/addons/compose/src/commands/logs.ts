@@ -20,7 +20,13 @@ import { withLogReader } from '../project/cluster/inert-pods.ts';
 import { connectionTo } from '@flotilla/api-client/raw-connection';
 import { runInPod } from './container/exec.ts';
 import { isDryRun } from './session/dry-run.ts';
+import type { Invocation } from './session/load.ts';
 import type { Session } from './session/session.ts';
+
+/** The parts of a session that logs need. The dashboard reads them without a Compose file. */
+interface LogSession extends Omit<Invocation, 'confirm'>, Pick<Session, 'api' | 'namespace' | 'access' | 'group'> {
+  readonly project: Pick<Session['project'], 'services' | 'files'>;
+}
 
 /** The flags that control the format of log lines. `--no-color` and `--no-log-prefix` set their fields to false. */
 export interface LogFormatFlags {
@@ -58,7 +64,7 @@ interface Source {
 
 const colors = [36, 33, 32, 35, 34, 96, 93, 92, 95, 94];
 
-export async function logs(session: Session, flags: LogsFlags): Promise<void> {
+export async function logs(session: LogSession, flags: LogsFlags): Promise<void> {
   const services = session.services.length > 0 ? session.services : Object.keys(session.project.services);
   const leftMs = flags.until === undefined ? Infinity : parseTimeFlag('--until', flags.until) - systemClock.wallMs();
   if (!/^(all|\d+)$/.test(flags.tail ?? 'all'))
@@ -84,7 +90,7 @@ export async function logs(session: Session, flags: LogsFlags): Promise<void> {
 }
 
 async function printStoppedReplicas(
-  session: Session,
+  session: LogSession,
   state: ProjectState,
   { selection, print }: { readonly selection: Selection; readonly print: ReturnType<typeof logPrinter> },
 ): Promise<void> {
@@ -106,7 +112,10 @@ async function printStoppedReplicas(
  * For containers that already existed in `before`, only new lines are printed. Without `before`, the logs begin with
  * the earlier runs of the replicas that have a pod.
  */
-export function followLogs(session: Session, options: Selection & { followed: FollowedState; before?: ProjectState }) {
+export function followLogs(
+  session: LogSession,
+  options: Selection & { followed: FollowedState; before?: ProjectState },
+) {
   const print = logPrinter(session, { ...options, follow: true });
   const old = new Set(sourcesIn(options.before ?? new Map(), options).map(({ id }) => id));
   const streams = new Map<string, { service: string; printed: Promise<void> }>();
@@ -183,7 +192,10 @@ function sourcesIn(state: ProjectState, selection: Selection): readonly Source[]
  * Returns a function that prints one container's log. That function never rejects: if the log cannot be read, it prints
  * a warning.
  */
-function logPrinter(session: Session, flags: Selection): (source: Source, tail: string | undefined) => Promise<void> {
+function logPrinter(
+  session: LogSession,
+  flags: Selection,
+): (source: Source, tail: string | undefined) => Promise<void> {
   const untilMs = flags.until === undefined ? undefined : parseTimeFlag('--until', flags.until);
   const query = {
     follow: flags.follow ? 'true' : undefined,
@@ -231,7 +243,7 @@ function logPrinter(session: Session, flags: Selection): (source: Source, tail: 
 }
 
 /** Returns what a container prints from now on. */
-function attachedOutput(session: Session, pod: Pod): Readable {
+function attachedOutput(session: LogSession, pod: Pod): Readable {
   const output = new PassThrough();
   if (!pod.status?.containerStatuses?.[0]?.state?.running) return output.end();
   const onOutput = (bytes: Buffer): void => void output.write(bytes);

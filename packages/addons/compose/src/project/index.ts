@@ -4,7 +4,6 @@
  */
 export { applyProject, planServices, previewProject, pruneFiles } from './cluster/apply.ts';
 export { buildFilesPod, isAtRest, releaseFiles } from './cluster/file-access.ts';
-export { findRecordedExitCode } from './cluster/exit-codes.ts';
 export {
   type RestartOptions,
   cancelBlockedStarts,
@@ -36,10 +35,11 @@ export { findNewerImageId, pinImage, pullForTask, pullOnNodes } from './cluster/
 export { replacesReplicas } from './cluster/recreation.ts';
 export { withLogReader } from './cluster/inert-pods.ts';
 export { type ServiceReplica, listReplicasOf } from './cluster/replicas.ts';
-export { listExposedPorts, listProjects, storedProject } from './cluster/stored-project.ts';
+export { listProjects, storedProject } from './cluster/stored-project.ts';
 export {
   type ProjectVolume,
   attachedAnonymousClaims,
+  listMountedClaims,
   listRemovableVolumes,
   listVolumes,
   isNamedVolumeOf,

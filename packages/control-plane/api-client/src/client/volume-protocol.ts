@@ -22,6 +22,8 @@ export interface VolumeAnswers {
     readonly directories: readonly string[];
     readonly spareBytes?: number | undefined;
     readonly spareInodes?: number | undefined;
+    /** How long the node keeps a directory in the trash. Absent before version 0.3.0. */
+    readonly trashMs?: number;
   };
   /**
    * Reports the size of each volume directory, and the directories whose pods are stopped because they filled the disk.

@@ -1,6 +1,6 @@
 /** Builds the warnings that the dashboard shows before the user confirms an action, such as a drain or a deletion. */
 import type { CronJob, Job, KubeObject, Pod, autoscalingV2 } from '@flotilla/api';
-import { conditionsOf } from './health.ts';
+import { hasJobEnded } from '@flotilla/api/explanations';
 import { controllerUidOf, occupiesNode } from './holdings.ts';
 import { objectKeyOf, qualifiedKindName } from './kinds.ts';
 
@@ -28,16 +28,21 @@ export function drainWarnings(pods: readonly Pod[]): readonly string[] {
   ];
 }
 
+const final = 'This cannot be undone.';
+
 /**
  * The warning for each kind whose deletion is especially destructive. To delete an object of such a kind, the user must
  * type its name.
  */
 const graveLosses = new Map([
-  ['Namespace', 'Everything in it is deleted too.'],
-  ['CustomResourceDefinition', 'All objects of this kind are deleted too.'],
-  ['PersistentVolumeClaim', 'Its data is deleted too, unless the reclaim policy of its volume is Retain.'],
-  ['PersistentVolume', 'Its data is deleted too, unless its reclaim policy is Retain.'],
-  ['Node', 'Its pods are deleted too, regardless of disruption budgets.'],
+  ['Namespace', `Everything in it is deleted too. ${final}`],
+  ['CustomResourceDefinition', `All objects of this kind are deleted too. ${final}`],
+  [
+    'PersistentVolumeClaim',
+    'Once no pod uses it, its data goes too, unless the reclaim policy of its volume is Retain.',
+  ],
+  ['PersistentVolume', 'Once no claim is bound to it, its data goes too, unless its reclaim policy is Retain.'],
+  ['Node', `Its pods are deleted too, regardless of disruption budgets. ${final}`],
 ]);
 
 /**
@@ -49,7 +54,7 @@ export function deletionWarning(object: KubeObject): { readonly text: string; re
   const usual = controllerUidOf(object)
     ? 'Its controller may create a replacement.'
     : 'The objects that it owns are deleted too.';
-  return { text: loss ?? usual, isGrave: loss !== undefined };
+  return { text: loss ?? `${usual} ${final}`, isGrave: loss !== undefined };
 }
 
 /**
@@ -73,9 +78,7 @@ export function findReplicaManager(
  * unfinished Jobs.
  */
 export function overlapWarning({ metadata }: CronJob, jobs: readonly Job[]): string | undefined {
-  const isFinished = (job: Job): boolean =>
-    conditionsOf(job).some(({ type, status }) => (type === 'Complete' || type === 'Failed') && status === 'True');
-  const unfinished = jobs.filter((job) => controllerUidOf(job) === metadata.uid && !isFinished(job));
+  const unfinished = jobs.filter((job) => controllerUidOf(job) === metadata.uid && !hasJobEnded(job));
   if (unfinished.length === 0) return undefined;
   const names = unfinished.map((job) => job.metadata.name).join(', ');
   return `The new Job will overlap with ${names}: concurrencyPolicy does not apply to it.`;

@@ -1,10 +1,24 @@
 /**
- * Assesses the health of an object for display: a short status text, and the reason if the object is pending, failing
- * or blocked.
+ * Chooses the word and the color in which the dashboard shows the state of an object. Whether an object fails, and why,
+ * is decided by the code that `flotilla status` uses.
  */
-import type { ContainerStatus, Job, KubeObject, Node, Pod } from '@flotilla/api';
-import { isReady } from '@flotilla/api/conditions';
-import { serviceProblem } from '@flotilla/api/urls';
+import type { ComposeService, ContainerStatus, Job, KubeObject, Node, Pod } from '@flotilla/api';
+import { findCondition, isReady } from '@flotilla/api/conditions';
+import {
+  type Causes,
+  type Inspected,
+  conditionsOf,
+  describeFailure,
+  explainContainer,
+  explainDeletion,
+  explainUnreadyNode,
+  explainUnreadyPod,
+  hasJobEnded,
+  listFailures,
+  listNodeTroubles,
+  startingStatus,
+} from '@flotilla/api/explanations';
+import { podSummary } from '@flotilla/api/pod-summary';
 import { isKind } from './kinds.ts';
 
 export interface Health {
@@ -15,44 +29,37 @@ export interface Health {
   readonly why?: string | undefined;
 }
 
-export interface Condition {
-  readonly type?: string | undefined;
-  readonly status?: string | undefined;
-  readonly reason?: string | undefined;
-  readonly message?: string | undefined;
-}
+/** The tones, most urgent first. */
+export const urgency: readonly Health['tone'][] = ['bad', 'waiting', 'good', 'done'];
 
-export function conditionsOf(object: KubeObject): readonly Condition[] {
-  // The value is checked before use, because the status of a custom resource can have any shape.
-  const conditions = (object as { status?: { conditions?: unknown } }).status?.conditions;
-  return Array.isArray(conditions) ? (conditions as Condition[]).filter(Boolean) : [];
-}
-
-function conditionOf(object: KubeObject, type: string, status: 'True' | 'False'): Condition | undefined {
-  return conditionsOf(object).find((one) => one.type === type && one.status === status);
-}
-
-const failing = ({ reason, message }: Condition): Health => ({
-  tone: 'bad',
-  word: reason ?? 'Failed',
-  why: message ?? reason,
-});
-
-export function assessHealth(object: KubeObject): Health {
-  if (object.metadata.deletionTimestamp) return { tone: 'waiting', word: 'Terminating', why: whyItStays(object) };
-  if (isKind(object, 'Pod')) return podHealth(object);
+export function assessHealth(object: KubeObject, causes: Causes = { findWarning: () => undefined }): Health {
+  if (object.metadata.deletionTimestamp)
+    return { tone: 'waiting', word: 'Terminating', why: explainDeletion(object) || undefined };
+  if (isKind(object, 'Pod')) return podHealth(object, causes);
   if (isKind(object, 'Node')) return nodeHealth(object);
-  if (isKind(object, 'Job')) return jobHealth(object);
+  const [progress, failures] = [assessProgress(object), listFailures(object)];
+  const failure = describeFailure(object as Inspected, { ...causes, failures, nowMs: Date.now() });
+  if (failure === undefined) return progress;
+  const word = isKind(object, ...replicatedKinds) || failures.length === 0 ? progress.word : 'Failing';
+  return { tone: 'bad', word: isKind(object, 'Job') && hasJobEnded(object) ? 'Failed' : word, why: `It ${failure}` };
+}
+
+const replicatedKinds = ['Deployment', 'StatefulSet', 'ReplicaSet', 'DaemonSet'] as const;
+
+/** Assesses an object that does not fail. */
+function assessProgress(object: KubeObject): Health {
+  if (isKind(object, 'Job')) return jobProgress(object);
   if (isKind(object, 'CronJob'))
     return { tone: 'done', word: object.spec.suspend ? 'Suspended' : (object.spec.schedule ?? '') };
-  if (isKind(object, 'DaemonSet')) {
-    return replicaHealth(object, { ready: object.status?.numberReady, wanted: object.status?.desiredNumberScheduled });
-  }
-  if (isKind(object, 'Deployment', 'StatefulSet', 'ReplicaSet')) {
-    return replicaHealth(object, { ready: object.status?.readyReplicas, wanted: object.spec.replicas });
-  }
-  const unserved = isKind(object, 'Service') && serviceProblem(object);
-  return unserved ? { tone: 'bad', word: 'Not served', why: unserved } : conventionalHealth(object);
+  if (isKind(object, 'DaemonSet'))
+    return replicaProgress({ ready: object.status?.numberReady, wanted: object.status?.desiredNumberScheduled });
+  if (isKind(object, 'Deployment', 'StatefulSet', 'ReplicaSet'))
+    return replicaProgress({ ready: object.status?.readyReplicas, wanted: object.spec.replicas });
+  const main = conditionsOf(object).find(({ type = '' }) => ['Ready', 'Available', 'Established'].includes(type));
+  if (main?.status === 'True') return { tone: 'good', word: main.type ?? '' };
+  if (main) return { tone: 'waiting', word: `Not ${main.type?.toLowerCase()}`, why: main.message ?? main.reason };
+  const { phase = '', message } = (object as Inspected).status ?? {};
+  return { tone: phases.find(({ pattern }) => pattern.test(phase))?.tone ?? 'done', word: phase, why: message };
 }
 
 const phases = [
@@ -61,52 +68,14 @@ const phases = [
   { tone: 'bad', pattern: /^(Failed|Lost|Unhealthy)$/ },
 ] as const;
 
-/**
- * Assesses an object of a kind that has no special handling, from its Ready, Available or Established condition, or
- * else from its phase.
- */
-function conventionalHealth(object: KubeObject): Health {
-  const main = conditionsOf(object).find(({ type = '' }) => ['Ready', 'Available', 'Established'].includes(type));
-  if (main)
-    return main.status === 'True'
-      ? { tone: 'good', word: main.type ?? '' }
-      : { ...failing(main), word: `Not ${main.type?.toLowerCase()}` };
-  const { phase = '', message } = (object as { status?: { phase?: string; message?: string } }).status ?? {};
-  return { tone: phases.find(({ pattern }) => pattern.test(phase))?.tone ?? 'done', word: phase, why: message };
-}
-
-function whyItStays(object: KubeObject): string | undefined {
-  const { finalizers = [] } = object.metadata;
-  if (finalizers.length > 0) return `Waiting for finalizers: ${finalizers.join(', ')}`;
-  if (!isKind(object, 'Namespace')) return undefined;
-  const obstacles = conditionsOf(object).filter(({ status }) => status === 'True');
-  return obstacles.map(({ message }) => message).join('. ') || undefined;
-}
-
-/** The container waiting reasons that occur in every normal start and do not indicate a problem. */
-const usualWaits = new Set(['ContainerCreating', 'PodInitializing']);
-
-function podHealth(pod: Pod): Health {
-  const { phase = 'Pending', reason, message, initContainerStatuses = [], containerStatuses = [] } = pod.status ?? {};
-  if (phase === 'Succeeded') return { tone: 'done', word: 'Completed' };
-  if (phase === 'Failed' && reason) return failing({ reason, message });
-  const unplaced = conditionOf(pod, 'PodScheduled', 'False');
-  if (unplaced && !pod.spec.nodeName) return { ...failing(unplaced), tone: 'waiting' };
-  for (const { name, state, lastState } of [...initContainerStatuses, ...containerStatuses]) {
-    const { waiting, terminated } = state ?? {};
-    // Show how the container exited, because the kubelet's CrashLoopBackOff message mentions only the backoff.
-    if (waiting?.reason === 'CrashLoopBackOff' && lastState?.terminated)
-      return failing({ ...waiting, message: `${howItEnded(name, lastState.terminated)}; waiting to restart` });
-    if (waiting?.reason && !usualWaits.has(waiting.reason)) return failing(waiting);
-    if (terminated?.exitCode) return failing({ ...terminated, message: howItEnded(name, terminated) });
-  }
-  if (phase === 'Failed') return failing({ message });
+function podHealth(pod: Pod, causes: Causes): Health {
+  if (pod.status?.phase === 'Succeeded') return { tone: 'done', word: 'Completed' };
   if (isReady(pod)) return { tone: 'good', word: 'Running' };
-  return {
-    tone: 'waiting',
-    word: phase === 'Running' ? 'Not ready' : phase,
-    why: conditionOf(pod, 'Ready', 'False')?.message,
-  };
+  const [status, why] = [podSummary(pod).status || 'Pending', explainUnreadyPod(pod, causes)];
+  if (!pod.spec.nodeName && pod.status?.phase !== 'Failed')
+    return { tone: 'waiting', word: findCondition(pod, 'PodScheduled')?.reason ?? status, why };
+  if (['Running', 'NotReady', 'Completed'].includes(status)) return { tone: 'waiting', word: 'Not ready', why };
+  return { tone: startingStatus.test(status) ? 'waiting' : 'bad', word: status, why };
 }
 
 /**
@@ -119,38 +88,25 @@ export function isPodRunning({ status }: Pod): boolean {
 }
 
 export function containerHealth(status: ContainerStatus | undefined): Health {
-  const { name = '', state, lastState, ready, restartCount } = status ?? {};
-  const { running, waiting, terminated } = state ?? {};
-  const why = lastState?.terminated && `${howItEnded(name, lastState.terminated)}; restarts: ${restartCount}`;
-  if (running) return ready ? { tone: 'good', word: 'Running', why } : { tone: 'waiting', word: 'Not ready', why };
-  if (terminated)
-    return terminated.exitCode
-      ? failing({ ...terminated, message: howItEnded(name, terminated) })
-      : { tone: 'done', word: 'Completed' };
-  if (waiting?.reason && !usualWaits.has(waiting.reason))
-    return failing({ ...waiting, message: why ?? waiting.message });
-  return { tone: 'waiting', word: waiting?.reason ?? 'Waiting' };
-}
-
-function howItEnded(
-  container: string,
-  { exitCode, reason }: Condition & { readonly exitCode?: number | undefined },
-): string {
-  return `Container ${container} exited with code ${exitCode ?? 0}${reason ? ` (${reason})` : ''}`;
+  const { running, waiting, terminated } = status?.state ?? {};
+  if (terminated?.exitCode === 0) return { tone: 'done', word: 'Completed' };
+  const why = status && explainContainer(status);
+  if (running)
+    return status?.ready ? { tone: 'good', word: 'Running', why } : { tone: 'waiting', word: 'Not ready', why };
+  if (terminated) return { tone: 'bad', word: terminated.reason ?? 'Failed', why };
+  const { reason = 'Pending' } = waiting ?? {};
+  return { tone: startingStatus.test(reason) ? 'waiting' : 'bad', word: reason, why };
 }
 
 function nodeHealth(node: Node): Health {
-  // For every condition except Ready, the status True means a problem.
-  const trouble = conditionsOf(node).find(({ type, status }) => (type === 'Ready') !== (status === 'True'));
-  if (trouble) return { ...failing(trouble), word: trouble.type === 'Ready' ? 'Not ready' : (trouble.type ?? '') };
-  if (!isReady(node)) return { tone: 'waiting', word: 'Unknown' };
+  if (!isReady(node)) return { tone: 'bad', word: 'Not ready', why: explainUnreadyNode(node) };
+  const [trouble] = listNodeTroubles(node);
+  if (trouble) return { tone: 'bad', word: trouble.type ?? '', why: trouble.message ?? trouble.reason };
   return node.spec?.unschedulable ? { tone: 'waiting', word: 'Cordoned' } : { tone: 'good', word: 'Ready' };
 }
 
-function jobHealth(job: Job): Health {
-  const failed = conditionOf(job, 'Failed', 'True');
-  if (failed) return failing(failed);
-  if (conditionOf(job, 'Complete', 'True')) return { tone: 'done', word: 'Complete' };
+function jobProgress(job: Job): Health {
+  if (hasJobEnded(job)) return { tone: 'done', word: 'Complete' };
   if (job.spec.suspend) return { tone: 'done', word: 'Suspended' };
   const { succeeded = 0, active = 0, ready = 0, failed: failures = 0 } = job.status ?? {};
   // Without a ready pod, it is starting, or waits for an image or a node, or for its next attempt.
@@ -158,11 +114,28 @@ function jobHealth(job: Job): Health {
   return { tone: isStuck ? 'waiting' : 'good', word: `${succeeded}/${job.spec.completions ?? 1} done` };
 }
 
-function replicaHealth(
-  workload: KubeObject,
-  { ready = 0, wanted = 0 }: Record<'ready' | 'wanted', number | undefined>,
-): Health {
-  const word = `${ready}/${wanted} ready`;
-  const blocked = conditionOf(workload, 'ReplicaFailure', 'True') ?? conditionOf(workload, 'Progressing', 'False');
-  return blocked ? { ...failing(blocked), word } : { tone: ready >= wanted ? 'good' : 'waiting', word };
+function replicaProgress({ ready = 0, wanted = 0 }: Record<'ready' | 'wanted', number | undefined>): Health {
+  return { tone: ready >= wanted ? 'good' : 'waiting', word: `${ready}/${wanted} ready` };
+}
+
+/** Gives the STATUS of a row of `flotilla compose ps` its color. */
+export function assessReplica({ Status }: ComposeService['replicas'][number]): Health {
+  const [word = '', ...details] = Status.split(/(?<!\(health): /);
+  const tone = replicaTones.find(({ pattern }) => pattern.test(word))?.tone ?? 'bad';
+  return { tone, word, why: details.join(': ') || undefined };
+}
+
+const replicaTones = [
+  { tone: 'good', pattern: /^Up( \(healthy\))?$/ },
+  {
+    tone: 'waiting',
+    pattern: /health: starting|^(Starting|Stopping|Pending|Waiting|ContainerCreating|PodInitializing)$/,
+  },
+  { tone: 'done', pattern: /^(Created|Stopped|Completed|Exited \((0|137|143)\)|Up \(Paused\))$/ },
+] as const;
+
+/** A Compose service is shown in the state of the replica that needs attention most. */
+export function assessComposeService({ replicas }: ComposeService): Health {
+  const all = replicas.map(assessReplica).sort((one, other) => urgency.indexOf(one.tone) - urgency.indexOf(other.tone));
+  return all[0] ?? { tone: 'done', word: 'No replicas' };
 }

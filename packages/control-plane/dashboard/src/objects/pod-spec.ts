@@ -2,6 +2,10 @@
 import type { Container, KubeObject, PodSpec } from '@flotilla/api';
 import { type Reference, isKind } from './kinds.ts';
 
+export const resourceClaimKind = 'ResourceClaim.resource.k8s.io';
+export const claimTemplateKind = 'ResourceClaimTemplate.resource.k8s.io';
+export const podGroupKind = 'PodGroup.scheduling.k8s.io';
+
 export function podSpecOf(object: KubeObject): PodSpec | undefined {
   if (isKind(object, 'Pod')) return object.spec;
   if (isKind(object, 'CronJob')) return object.spec.jobTemplate?.spec?.template?.spec;
@@ -20,8 +24,8 @@ export interface Dependency extends Reference {
 }
 
 /**
- * Returns the PersistentVolumeClaims, ConfigMaps, Secrets and ServiceAccount that a pod or workload uses. An object
- * that is used in two ways is listed twice.
+ * Returns the claims, ConfigMaps, Secrets, PodGroup and ServiceAccount that a pod or workload uses. An object that is
+ * used in two ways is listed twice.
  */
 export function findDependencies(object: KubeObject): readonly Dependency[] {
   const spec = podSpecOf(object);
@@ -46,6 +50,23 @@ export function findDependencies(object: KubeObject): readonly Dependency[] {
   for (const { name, valueFrom } of containers.flatMap(({ env }) => env ?? []))
     add(`as variable ${name}`, { ConfigMap: valueFrom?.configMapKeyRef?.name, Secret: valueFrom?.secretKeyRef?.name });
   for (const { name } of spec?.imagePullSecrets ?? []) add('for image pulls', { Secret: name });
+  const generated = isKind(object, 'Pod') ? object.status?.resourceClaimStatuses : undefined;
+  for (const { name, resourceClaimName, resourceClaimTemplateName } of spec?.resourceClaims ?? []) {
+    const claim = resourceClaimName ?? generated?.find((one) => one.name === name)?.resourceClaimName;
+    add(`as devices ${name}`, { [resourceClaimKind]: claim, [claimTemplateKind]: resourceClaimTemplateName });
+  }
+  add('as its group', { [podGroupKind]: spec?.schedulingGroup?.podGroupName });
   add('for API access', { ServiceAccount: spec?.serviceAccountName });
   return found;
+}
+
+/** Describes how a pod or workload uses an object. Returns an empty string if it does not. */
+export function describeUse(user: KubeObject, { kind, name = '' }: Reference): string {
+  const uses = findDependencies(user).filter((one) => one.kind === kind && one.name === name);
+  // A StatefulSet's claims are named TEMPLATE-STATEFULSET-ORDINAL, and outlive its pods.
+  const templates =
+    kind === 'PersistentVolumeClaim' && isKind(user, 'StatefulSet') ? user.spec.volumeClaimTemplates : [];
+  const [, stem, ordinal] = /^(.*)-(0|[1-9]\d*)$/.exec(name) ?? [];
+  const isOwn = templates?.some(({ metadata }) => `${metadata?.name}-${user.metadata.name}` === stem);
+  return [...uses.map(({ how }) => how), ...(isOwn ? [`as a volume of replica ${ordinal}`] : [])].join('; ');
 }

@@ -1,4 +1,6 @@
 /** The dashboard pages for the `compose`, `capacity` and `multicluster` add-ons. */
+import type { ComposeService } from '@flotilla/api';
+import { conditionsOf } from '@flotilla/api/explanations';
 import type { VNode } from 'preact';
 import type { ManagedCluster, StackService, VerticalPodAutoscaler } from '../objects/addon-kinds.ts';
 import {
@@ -9,13 +11,15 @@ import {
   resourceNames,
   resourceTitles,
 } from '../objects/amounts.ts';
-import { conditionsOf } from '../objects/health.ts';
+import { assessHealth, assessReplica } from '../objects/health.ts';
 import { podsByWorkload, podsOfStackService } from '../objects/holdings.ts';
-import { objectKeyOf, qualifiedKindName } from '../objects/kinds.ts';
+import { objectKeyOf, qualifiedKindName, referenceTo } from '../objects/kinds.ts';
+import { searchableText } from '../objects/listing.ts';
 import { allContainers, podSpecOf } from '../objects/pod-spec.ts';
-import { chips } from '../parts/card.tsx';
-import { type Column, List, linkColumn, stateColumn } from '../parts/list.tsx';
-import { Age, Link, Squares } from '../parts/marks.tsx';
+import { Card, chips } from '../parts/card.tsx';
+import { type Column, List, Table, createStateColumn, linkColumn, stateColumn } from '../parts/list.tsx';
+import { Age, Link, Problems, Squares, State } from '../parts/marks.tsx';
+import { useComposeServices, useHealth } from '../server/use-answers.ts';
 import { type Scope, useObjects } from '../server/use-objects.ts';
 import { useWorkloads } from '../server/use-workloads.ts';
 import { KindPage } from './kinds.tsx';
@@ -23,9 +27,12 @@ import { KindPage } from './kinds.tsx';
 /** Lists the services of each stack. A stack is a Compose project, and lives in a namespace with the same name. */
 export function StacksPage(scope: Scope): VNode {
   const [services, pods] = [useObjects('StackService', scope), useObjects('Pod', scope)];
+  const compose = useComposeServices(scope.namespace, true);
+  const assess = useHealth(scope.namespace, services.value ?? []);
+  const nameOf = (service: StackService): string => compose.find(service)?.name ?? service.metadata.name;
   const columns: readonly Column<StackService>[] = [
-    linkColumn,
-    stateColumn,
+    { title: 'Name', sortKey: nameOf, cell: (service) => <Link to={referenceTo(service)}>{nameOf(service)}</Link> },
+    createStateColumn(assess),
     { title: 'Image', isDetail: true, cell: ({ spec }) => chips([spec.task.image]) },
     {
       title: 'Ports',
@@ -46,11 +53,31 @@ export function StacksPage(scope: Scope): VNode {
           title={title}
           objects={objects}
           columns={columns}
-          readings={[services, pods]}
+          textOf={(service) => `${searchableText(service)} ${nameOf(service)} ${assess(service).word}`}
+          readings={[services, pods, compose.reading]}
           empty="No stacks found. Start one with flotilla compose up."
         />
       ))}
     </>
+  );
+}
+
+const replicaColumns: readonly Column<ComposeService['replicas'][number]>[] = [
+  { title: 'Name', cell: ({ Name }) => Name },
+  { title: 'Status', cell: (replica) => <State {...assessReplica(replica)} /> },
+  { title: 'Node', isDetail: true, cell: ({ Node }) => Node && <Link to={{ kind: 'Node', name: Node }} /> },
+];
+
+/** Shows the service's rows of `flotilla compose ps --all`, if it belongs to a Compose project. */
+export function Replicas({ service }: { readonly service: StackService }): VNode | null {
+  const { reading, find } = useComposeServices(service.metadata.namespace, true);
+  const rows = find(service)?.replicas;
+  if (!rows) return null;
+  return (
+    <Card title="Replicas">
+      <Problems readings={[reading]} />
+      <Table columns={replicaColumns} rows={rows} keyOf={({ Name, Pod }) => `${Name} ${Pod}`} />
+    </Card>
   );
 }
 
@@ -65,8 +92,7 @@ export function RecommendationsPage(scope: Scope): VNode {
       status,
     } = autoscaler;
     const recommendations = status?.recommendation?.containerRecommendations ?? [];
-    if (recommendations.length === 0)
-      return <small>{conditionsOf(autoscaler).find(({ message }) => message)?.message ?? 'None yet'}</small>;
+    if (recommendations.length === 0) return <span class="quiet">None</span>;
     const workload = workloads.find(
       (one) => one.kind === targetRef.kind && objectKeyOf(one) === `${metadata.namespace}/${targetRef.name}`,
     );
@@ -84,7 +110,18 @@ export function RecommendationsPage(scope: Scope): VNode {
     ));
   };
   const columns: readonly Column<VerticalPodAutoscaler>[] = [
-    linkColumn,
+    {
+      ...linkColumn,
+      cell(autoscaler) {
+        const health = assessHealth(autoscaler);
+        const why = health.why ?? conditionsOf(autoscaler).find(({ message }) => message)?.message;
+        return (
+          <>
+            {linkColumn.cell(autoscaler)} <State {...health} why={why} />
+          </>
+        );
+      },
+    },
     {
       title: 'Workload',
       isDetail: true,
@@ -101,7 +138,7 @@ export function RecommendationsPage(scope: Scope): VNode {
       title: resourceTitles[resource],
       cell: (one: VerticalPodAutoscaler) => advice(one, resource),
     })),
-    { title: 'Update mode', isDetail: true, cell: ({ spec }) => spec.updatePolicy?.updateMode },
+    { title: 'Update mode', isDetail: true, cell: ({ spec }) => spec.updatePolicy?.updateMode ?? 'Auto' },
   ];
   return (
     <List

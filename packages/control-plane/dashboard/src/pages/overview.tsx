@@ -11,12 +11,12 @@ import { controllerUidOf, topLevel } from '../objects/holdings.ts';
 import { linkTo } from '../objects/route.ts';
 import { Elections } from '../parts/elections.tsx';
 import { Findings } from '../parts/findings.tsx';
-import { List, ageColumn, nameColumn } from '../parts/list.tsx';
+import { List, ageColumn, createStateColumn, nameColumn } from '../parts/list.tsx';
 import { Outage } from '../parts/marks.tsx';
 import { Members } from '../parts/members.tsx';
 import { Nodes } from '../parts/nodes.tsx';
-import { useStateColumn } from '../parts/pod-state.tsx';
 import { Usage } from '../parts/usage.tsx';
+import { useHealth } from '../server/use-answers.ts';
 import { lacksLeader, useElections, useStore } from '../server/use-leaders.ts';
 import { type Scope, useObjects } from '../server/use-objects.ts';
 import { useWorkloads } from '../server/use-workloads.ts';
@@ -27,7 +27,7 @@ const createdAt = ({ metadata }: KubeObject): string => metadata.creationTimesta
 export function OverviewPage({ namespace }: Scope): VNode {
   const { workloads, pods, readings } = useWorkloads(namespace);
   const { value: nodes, isForbidden: areNodesHidden } = useObjects('Node');
-  const [store, elections, stateColumn] = [useStore(), useElections(), useStateColumn(namespace)];
+  const [store, elections] = [useStore(), useElections()];
   const namespaces = useObjects('Namespace').value;
   const claims = useObjects('PersistentVolumeClaim', { namespace });
   const services = useObjects('Service', { namespace }).value;
@@ -48,6 +48,7 @@ export function OverviewPage({ namespace }: Scope): VNode {
   const all = [nodes, namespaces, own, services, claims.value, pods].flatMap(
     (objects): readonly KubeObject[] => objects ?? [],
   );
+  const assess = useHealth(namespace, all);
   return (
     <>
       <div class="tiles">
@@ -63,8 +64,8 @@ export function OverviewPage({ namespace }: Scope): VNode {
       <Findings />
       <List
         title="Needs attention"
-        objects={all.filter((object) => assessHealth(object).why)}
-        columns={[nameColumn, stateColumn, ageColumn]}
+        objects={all.filter((object) => assess(object).why)}
+        columns={[nameColumn, createStateColumn(assess), ageColumn]}
         readings={[...readings, claims]}
         rowsPerPage={5}
         empty={

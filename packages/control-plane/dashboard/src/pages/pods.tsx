@@ -2,10 +2,10 @@
 import type { Pod } from '@flotilla/api';
 import { podSummary } from '@flotilla/api/pod-summary';
 import type { VNode } from 'preact';
-import { type Column, List, ageColumn, nameColumn } from '../parts/list.tsx';
+import { type Column, List, ageColumn, createStateColumn, nameColumn } from '../parts/list.tsx';
 import { Link } from '../parts/marks.tsx';
-import { useStateColumn } from '../parts/pod-state.tsx';
 import { useUsageColumns } from '../parts/usage.tsx';
+import { useHealth } from '../server/use-answers.ts';
 import { type Scope, useObjects } from '../server/use-objects.ts';
 import type { Workloads } from '../server/use-workloads.ts';
 
@@ -29,7 +29,7 @@ const columns: readonly Column<Pod>[] = [
 ];
 
 export function PodList({ pods, readings, namespace }: Pick<Workloads, 'pods' | 'readings'> & Scope): VNode {
-  const stateColumn = useStateColumn(namespace);
+  const stateColumn = createStateColumn(useHealth(namespace, pods));
   const usage = useUsageColumns(namespace, (pod: Pod) => [pod]);
   return (
     <List

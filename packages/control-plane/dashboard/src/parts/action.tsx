@@ -4,7 +4,7 @@
  */
 import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { describeRequestError } from '../server/request.ts';
+import { Rejection, describeRequestError } from '../server/request.ts';
 import { type Permission, useIsAllowed } from '../server/use-permissions.ts';
 import type { Progress } from '../server/writes.ts';
 import { Notice } from './marks.tsx';
@@ -16,6 +16,8 @@ interface Props {
   /** The button is shown only to a user who has this permission. */
   readonly needs: Permission;
   readonly isDestructive?: boolean;
+  /** True if `run` ends when its signal is aborted. A single request can't be taken back once it has been sent. */
+  readonly isStoppable?: boolean;
   readonly whyDisabled?: string | undefined;
   /**
    * The body of the dialog: a description of the consequences, and any form fields. It is mounted only while the dialog
@@ -44,11 +46,13 @@ export function Action(props: Props): VNode | null {
   );
 }
 
-function Confirmation({ verb, subject, isDestructive, children, run, onClose }: Props & { onClose(): void }): VNode {
+function Confirmation(props: Props & { onClose(): void }): VNode {
+  const { verb, subject, isDestructive, isStoppable, children, run, onClose } = props;
   const dialog = useRef<HTMLDialogElement>(null);
   const [controller] = useState(() => new AbortController());
   const [state, setState] = useState<{ readonly tone: 'waiting' | 'bad'; readonly text: string }>();
   const isRunning = state?.tone === 'waiting';
+  const closing = isRunning && isStoppable ? 'Stop' : 'Close';
   useLayoutEffect(() => {
     dialog.current?.showModal();
     return () => controller.abort();
@@ -56,12 +60,16 @@ function Confirmation({ verb, subject, isDestructive, children, run, onClose }: 
 
   const confirm = async (form: FormData): Promise<void> => {
     const report = (text: string): void => setState({ tone: 'waiting', text });
-    report('Working…');
+    report(isStoppable ? 'Working…' : 'The request has been sent. Closing this dialog does not stop it.');
     try {
       await run({ form, report, signal: controller.signal });
       dialog.current?.close();
     } catch (error) {
-      setState({ tone: 'bad', text: describeRequestError(error) });
+      const isRefused = error instanceof Rejection && error.code < 500;
+      setState({
+        tone: 'bad',
+        text: isRefused ? error.message : `The change may still take effect. ${describeRequestError(error)}`,
+      });
     }
   };
   return (
@@ -79,7 +87,7 @@ function Confirmation({ verb, subject, isDestructive, children, run, onClose }: 
         {state && <Notice tone={state.tone}>{state.text}</Notice>}
         <div class="buttons">
           <button type="button" onClick={() => dialog.current?.close()}>
-            {isRunning ? 'Stop' : 'Cancel'}
+            {state ? closing : 'Cancel'}
           </button>
           <button class={isDestructive ? 'primary bad' : 'primary'} disabled={isRunning}>
             {verb}

@@ -27,3 +27,7 @@ export function Facts({ of }: { readonly of: Readonly<Record<string, ComponentCh
 
 export const chips = (texts: readonly (string | undefined)[] = []): VNode[] =>
   texts.map((text) => <code class="chip">{text}</code>);
+
+/** Renders a message of the command line, which puts commands between backticks. */
+export const withCode = (text: string): ComponentChildren =>
+  text.split('`').map((part, index) => (index % 2 === 1 ? <code>{part}</code> : part));

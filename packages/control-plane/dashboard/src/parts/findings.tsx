@@ -5,7 +5,7 @@ import { useContext } from 'preact/hooks';
 import { findSubject } from '../server/discovery.ts';
 import { getJson } from '../server/request.ts';
 import { type Reader, useRepeated } from '../server/use-repeated.ts';
-import { Card } from './card.tsx';
+import { Card, withCode } from './card.tsx';
 import { type Column, Table } from './list.tsx';
 import { Link, Outage, Problems, State } from './marks.tsx';
 
@@ -34,7 +34,7 @@ const columns: readonly Column<Finding>[] = [
     title: 'Cause',
     cell: ({ code, cause }) => <State tone={code === 'not-checked' ? 'waiting' : 'bad'} word={code} why={cause} />,
   },
-  { title: 'What to do', cell: ({ remedy }) => <small>{remedy}</small> },
+  { title: 'What to do', cell: ({ remedy }) => <small>{withCode(remedy)}</small> },
 ];
 
 export function Findings(): VNode | null {

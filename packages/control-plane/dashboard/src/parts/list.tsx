@@ -5,7 +5,7 @@
 import type { KubeObject } from '@flotilla/api';
 import type { ComponentChildren, VNode } from 'preact';
 import { useContext, useState } from 'preact/hooks';
-import { assessHealth } from '../objects/health.ts';
+import { type Health, assessHealth } from '../objects/health.ts';
 import { objectKeyOf, referenceTo } from '../objects/kinds.ts';
 import { type Order, type SortableColumn, filterRows, searchableText, sortRows } from '../objects/listing.ts';
 import type { Reading } from '../server/use-repeated.ts';
@@ -24,11 +24,12 @@ export const nameColumn: Column<KubeObject> = {
 };
 /** A name column without the kind and namespace, for lists in which those are obvious. */
 export const linkColumn: Column<KubeObject> = { ...nameColumn, cell: (object) => <Link to={referenceTo(object)} /> };
-export const stateColumn: Column<KubeObject> = {
+export const createStateColumn = (assess: (object: KubeObject) => Health): Column<KubeObject> => ({
   title: 'State',
-  sortKey: (object) => assessHealth(object).word,
-  cell: (object) => <State {...assessHealth(object)} />,
-};
+  sortKey: (object) => assess(object).word,
+  cell: (object) => <State {...assess(object)} />,
+});
+export const stateColumn = createStateColumn(assessHealth);
 export const ageColumn: Column<KubeObject> = {
   title: 'Age',
   isDetail: true,

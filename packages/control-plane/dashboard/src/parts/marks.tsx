@@ -6,17 +6,17 @@ import type { KubeObject, Pod } from '@flotilla/api';
 import { type ComponentChildren, type VNode, createContext } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
 import { type ResourceName, amountText } from '../objects/amounts.ts';
-import { type Health, assessHealth } from '../objects/health.ts';
+import { type Health, assessHealth, urgency } from '../objects/health.ts';
 import { type Reference, referenceTo } from '../objects/kinds.ts';
 import { formatAge } from '../objects/listing.ts';
 import { linkTo } from '../objects/route.ts';
 import type { Reading } from '../server/use-repeated.ts';
 
-/** True while the API server does not answer. What the page has read may then be outdated, so nothing looks healthy. */
+/** True while the API server does not answer or is not ready. What the page has read may then be outdated, so nothing looks healthy. */
 export const Outage = createContext(false);
 
-export function Link({ to }: { readonly to: Reference }): VNode {
-  return <a href={linkTo({ object: to, tab: 'summary' })}>{to.name}</a>;
+export function Link({ to, children }: { readonly to: Reference; readonly children?: ComponentChildren }): VNode {
+  return <a href={linkTo({ object: to, tab: 'summary' })}>{children ?? to.name}</a>;
 }
 
 /** A link to an object, with the object's kind and namespace below it. */
@@ -54,7 +54,6 @@ export function Age({ since }: { readonly since: string | undefined }): VNode {
 }
 
 const maxSquares = 40;
-const urgency = ['bad', 'waiting', 'good', 'done'];
 
 /**
  * Shows one colored square per pod, unhealthy pods first. The squares are not in the tab order, because the page of

@@ -1,7 +1,8 @@
 /** Tests the status text, color tone and reason that the dashboard shows for objects, containers and rollouts. */
 import type { ContainerStatus } from '@flotilla/api';
+import { conditionsOf } from '@flotilla/api/explanations';
 import t from 'tap';
-import { conditionsOf, containerHealth, assessHealth, isPodRunning } from '../../dist/objects/health.js';
+import { assessReplica, containerHealth, assessHealth, isPodRunning } from '../../dist/objects/health.js';
 import { type RollingWorkload, assessRollout } from '../../dist/objects/rollout.js';
 import { type Fields, asJson, object, pod } from '../support/objects.ts';
 
@@ -15,12 +16,18 @@ function table(kind: string, cases: readonly (readonly [string, Fields, Shown])[
     `assessHealth derives the severity, status text and reason that the dashboard shows for a ${kind} from its status`,
     async (t) => {
       for (const [title, fields, expected] of cases)
-        t.strictSame(asJson(assessHealth(object(kind, fields))), shown(expected), title);
+        t.strictSame(
+          asJson(assessHealth(kind === 'Pod' ? pod('web', fields) : object(kind, fields))),
+          shown(expected),
+          title,
+        );
     },
   );
 }
 
+const onNode = { spec: { nodeName: 'a', containers: [] } };
 const inContainer = (state: object, more: object = {}) => ({
+  ...onNode,
   status: { phase: 'Running', containerStatuses: [{ name: 'app', state, ...more }] },
 });
 const killed = { terminated: { exitCode: 137, reason: 'OOMKilled' } };
@@ -38,39 +45,44 @@ table('Pod', [
   ['failed without a reason', { status: { phase: 'Failed', message: 'gone' } }, ['bad', 'Failed', 'gone']],
   [
     'failed in a container',
-    { status: { ...inContainer(killed).status, phase: 'Failed' } },
-    ['bad', 'OOMKilled', 'Container app exited with code 137 (OOMKilled)'],
+    { ...onNode, status: { ...inContainer(killed).status, phase: 'Failed' } },
+    ['bad', 'OOMKilled', 'container app last exited with code 137, OOMKilled'],
   ],
-  ['pending with a reason', { status: { phase: 'Pending', reason: 'Old' } }, ['waiting', 'Pending']],
+  ['pending with a reason', { status: { phase: 'Pending', reason: 'Old' } }, ['waiting', 'Old']],
   ['unschedulable', unscheduled, ['waiting', 'Unschedulable', '0/1 nodes are available']],
-  ['just bound', { ...unscheduled, spec: { nodeName: 'a' } }, ['waiting', 'Pending']],
+  ['just bound', { ...unscheduled, ...onNode }, ['waiting', 'Pending']],
   [
     'crash loop',
     inContainer({ waiting: { reason: 'CrashLoopBackOff', message: 'back-off' } }, { lastState: killed }),
-    ['bad', 'CrashLoopBackOff', 'Container app exited with code 137 (OOMKilled); waiting to restart'],
+    ['bad', 'CrashLoopBackOff', 'container app last exited with code 137, OOMKilled'],
   ],
   [
     'crash loop without a last state',
     inContainer({ waiting: { reason: 'CrashLoopBackOff' } }),
-    ['bad', 'CrashLoopBackOff', 'CrashLoopBackOff'],
+    ['bad', 'CrashLoopBackOff'],
   ],
   [
     'no image',
     inContainer({ waiting: { reason: 'ErrImagePull', message: 'not found' } }, { lastState: killed }),
     ['bad', 'ErrImagePull', 'not found'],
   ],
-  ['being created', inContainer({ waiting: { reason: 'ContainerCreating' } }), ['waiting', 'Not ready']],
-  ['initializing', inContainer({ waiting: { reason: 'PodInitializing' } }), ['waiting', 'Not ready']],
-  ['one container has completed', inContainer({ terminated: { exitCode: 0 } }), ['waiting', 'Not ready']],
+  ['being created', inContainer({ waiting: { reason: 'ContainerCreating' } }), ['waiting', 'ContainerCreating']],
+  ['initializing', inContainer({ waiting: { reason: 'PodInitializing' } }), ['waiting', 'PodInitializing']],
+  [
+    'one container has completed',
+    inContainer({ terminated: { exitCode: 0, reason: 'Completed' } }),
+    ['waiting', 'Not ready', 'container app last exited with code 0, Completed'],
+  ],
   [
     'failed init container',
-    { status: { initContainerStatuses: [{ name: 'idle' }, { name: 'init', state: { terminated: { exitCode: 1 } } }] } },
-    ['bad', 'Failed', 'Container init exited with code 1'],
+    { ...onNode, status: { initContainerStatuses: [{ name: 'init', state: { terminated: { exitCode: 1 } } }] } },
+    ['bad', 'Init:ExitCode:1', 'container init last exited with code 1'],
   ],
   ['ready', having(is('Ready', 'True')), ['good', 'Running']],
   [
     'failing its probe',
     {
+      ...onNode,
       status: {
         phase: 'Running',
         conditions: [is('Initialized', 'True'), is('Ready', 'False', 'X', 'unready: [app]')],
@@ -82,7 +94,7 @@ table('Pod', [
   [
     'held by finalizers',
     { metadata: { ...deleted, finalizers: ['a', 'b'] } },
-    ['waiting', 'Terminating', 'Waiting for finalizers: a, b'],
+    ['waiting', 'Terminating', 'it waits for the finalizer a; it waits for the finalizer b'],
   ],
 ]);
 
@@ -94,12 +106,12 @@ table('Namespace', [
     {
       metadata: deleted,
       ...having(
-        is('A', 'True', '', 'Pods remain'),
+        is('NamespaceContentRemaining', 'True', '', 'Pods remain'),
         is('B', 'False', '', 'Fine'),
-        is('C', 'True', '', 'Finalizers remain'),
+        is('NamespaceFinalizersRemaining', 'True', '', 'Finalizers remain'),
       ),
     },
-    ['waiting', 'Terminating', 'Pods remain. Finalizers remain'],
+    ['waiting', 'Terminating', 'Pods remain; Finalizers remain'],
   ],
 ]);
 
@@ -108,7 +120,7 @@ table('Node', [
   ['cordoned', { ...having(is('Ready', 'True')), spec: { unschedulable: true } }, ['waiting', 'Cordoned']],
   ['silent', having(is('Ready', 'Unknown', 'X', 'no heartbeat')), ['bad', 'Not ready', 'no heartbeat']],
   ['under pressure', having(is('Ready', 'True'), is('DiskPressure', 'True', 'Full')), ['bad', 'DiskPressure', 'Full']],
-  ['not reported yet', {}, ['waiting', 'Unknown']],
+  ['not reported yet', {}, ['bad', 'Not ready', 'its kubelet has not reported yet']],
 ]);
 
 table('Job', [
@@ -120,7 +132,7 @@ table('Job', [
   [
     'failed',
     having(is('Failed', 'True', 'BackoffLimitExceeded', 'too often')),
-    ['bad', 'BackoffLimitExceeded', 'too often'],
+    ['bad', 'Failed', 'It has the condition Failed=True: BackoffLimitExceeded: too often'],
   ],
 ]);
 
@@ -141,15 +153,27 @@ for (const kind of ['Deployment', 'StatefulSet', 'ReplicaSet']) {
     ['new', { spec }, ['waiting', '0/2 ready']],
     ['ready', { spec, status: { readyReplicas: 2 } }, ['good', '2/2 ready']],
     ['surging', { spec, status: { readyReplicas: 3 } }, ['good', '3/2 ready']],
-    ['over quota', { spec, ...having(is('ReplicaFailure', 'True', 'X', 'quota')) }, ['bad', '0/2 ready', 'quota']],
-    ['past its deadline', { spec, ...having(is('Progressing', 'False', 'X', 'late')) }, ['bad', '0/2 ready', 'late']],
+    [
+      'over quota',
+      { spec, ...having(is('ReplicaFailure', 'True', 'X', 'quota')) },
+      ['bad', '0/2 ready', 'It has the condition ReplicaFailure=True: X: quota'],
+    ],
+    [
+      'past its deadline',
+      { spec, ...having(is('Progressing', 'False', 'X', 'late')) },
+      ['bad', '0/2 ready', 'It has the condition Progressing=False: X: late'],
+    ],
   ]);
 }
 
 const portsError = having(is('LoadBalancerPortsError', 'True', 'X', 'port 80 is taken'));
 table('Service', [
   ['plain', {}, ['done', '']],
-  ['with a port that is taken', portsError, ['bad', 'Not served', 'port 80 is taken']],
+  [
+    'with a port that is taken',
+    portsError,
+    ['bad', 'Failing', 'It has the condition LoadBalancerPortsError=True: X: port 80 is taken'],
+  ],
 ]);
 
 const inPhases = (tone: string, ...phases: readonly string[]) =>
@@ -158,12 +182,20 @@ table('Widget', [
   ...['Ready', 'Available', 'Established'].map(
     (type) => [type, having({}, is('Other', 'False'), is(type, 'True')), ['good', type]] as const,
   ),
-  ['unavailable', having(is('Available', 'False', 'X', 'no endpoints')), ['bad', 'Not available', 'no endpoints']],
-  ["a Service's condition", portsError, ['done', '']],
-  ['with a message', { status: { phase: 'Failed', message: 'broken' } }, ['bad', 'Failed', 'broken']],
+  [
+    'unavailable',
+    having(is('Available', 'False', 'X', 'no endpoints')),
+    ['bad', 'Failing', 'It has the condition Available=False: X: no endpoints'],
+  ],
+  [
+    'an autoscaler without a target',
+    having(is('AbleToScale', 'False', 'X', 'gone')),
+    ['bad', 'Failing', 'It has the condition AbleToScale=False: X: gone'],
+  ],
+  ['with a message', { status: { phase: 'Failed', message: 'broken' } }, ['bad', 'Failed', 'It has failed: broken']],
   ...inPhases('good', 'Active', 'Available', 'Bound', 'Ready', 'Running'),
   ...inPhases('waiting', 'Pending', 'Starting', 'Waiting'),
-  ...inPhases('bad', 'Failed', 'Lost', 'Unhealthy'),
+  ...inPhases('bad', 'Lost', 'Unhealthy'),
   ...inPhases('done', 'NotReady', 'ReadyToGo', 'NotPending', 'PendingDelete', 'NotFailed', 'FailedOver'),
 ]);
 
@@ -173,14 +205,14 @@ void t.test('conditionsOf ignores a conditions field that is not an array, and n
 });
 
 void t.test("containerHealth reports a container's state and how its previous instance exited", async (t) => {
-  const restarted = { name: 'app', lastState: { terminated: { reason: 'Completed' } }, restartCount: 2 };
-  const why = 'Container app exited with code 0 (Completed); restarts: 2';
+  const restarted = { name: 'app', lastState: { terminated: { exitCode: 0, reason: 'Completed' } }, restartCount: 2 };
+  const why = 'container app last exited with code 0, Completed';
   const cases: readonly (readonly [object | undefined, Shown])[] = [
-    [undefined, ['waiting', 'Waiting']],
+    [undefined, ['waiting', 'Pending']],
     [{ state: { running: {} }, ready: true }, ['good', 'Running']],
     [{ ...restarted, state: { running: {} }, ready: false }, ['waiting', 'Not ready', why]],
     [{ state: { terminated: { exitCode: 0 } } }, ['done', 'Completed']],
-    [{ name: 'app', state: killed }, ['bad', 'OOMKilled', 'Container app exited with code 137 (OOMKilled)']],
+    [{ name: 'app', state: killed }, ['bad', 'OOMKilled', 'container app last exited with code 137, OOMKilled']],
     [{ state: { waiting: { reason: 'ContainerCreating' } } }, ['waiting', 'ContainerCreating']],
     [{ state: { waiting: { reason: 'ErrImagePull', message: 'denied' } } }, ['bad', 'ErrImagePull', 'denied']],
     [
@@ -246,3 +278,19 @@ void t.test(
     }
   },
 );
+
+void t.test('assessReplica keeps the words of compose ps', async (t) => {
+  const cases: readonly Shown[] = [
+    ['good', 'Up (healthy)'],
+    ['waiting', 'Up (health: starting)'],
+    ['waiting', 'ContainerCreating', 'no volume: data'],
+    ['bad', 'Up (unhealthy)'],
+    ['bad', 'Restarting (3)'],
+    ['bad', 'Exited (1)'],
+    ['done', 'Exited (0)'],
+  ];
+  for (const expected of cases) {
+    const row = { Name: '', Pod: '', Node: '', State: '', Status: expected.slice(1).join(': ') };
+    t.strictSame(asJson(assessReplica(row)), shown(expected));
+  }
+});

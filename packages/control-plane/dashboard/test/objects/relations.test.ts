@@ -225,13 +225,13 @@ void t.test(
     const grave = {
       Namespace: /Everything in it/,
       CustomResourceDefinition: /All objects/,
-      PersistentVolumeClaim: /data is deleted/,
-      PersistentVolume: /data is deleted/,
+      PersistentVolumeClaim: /data goes too/,
+      PersistentVolume: /data goes too/,
       Node: /disruption budgets/,
     };
     for (const [kind, text] of Object.entries(grave)) t.match(deletionWarning(object(kind)), { text, isGrave: true });
     t.strictSame(deletionWarning(object('Deployment')), {
-      text: 'The objects that it owns are deleted too.',
+      text: 'The objects that it owns are deleted too. This cannot be undone.',
       isGrave: false,
     });
     t.match(deletionWarning(pod('a', { metadata: controlledBy('web') })), {

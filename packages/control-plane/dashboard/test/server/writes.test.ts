@@ -2,7 +2,8 @@
 import type { CronJob, Deployment, Job, Node, Pod } from '@flotilla/api';
 import t from 'tap';
 import { overlapWarning } from '../../dist/objects/consequences.js';
-import { checkDraft, formatYaml, rebaseDraft } from '../../dist/server/drafts.js';
+import { checkDraft, formatYaml, mergeDraft, rebaseDraft } from '../../dist/server/drafts.js';
+import { useOutage } from '../../dist/server/use-outage.js';
 import {
   drainNode,
   deleteObject,
@@ -120,6 +121,30 @@ void t.test(
       t.hasStrict(sent, { method: 'PUT', headers: { 'content-type': 'application/yaml' }, body: 'kind: X' });
   },
 );
+
+void t.test('a conflict points to Merge, and a second merge keeps the conflicts of the first', async (t) => {
+  const browser = openBrowser(t, ({ method }) => (method === 'PUT' ? refusal(409, 'raw') : {}));
+  const at = (data: object) => object('ConfigMap', { data });
+  const draft = { text: formatYaml(at({ a: 'own' })), base: at({ a: 'old' }) };
+  t.match(await checkDraft(draft, at({ a: 'theirs' })), { text: /Choose Merge/, isConflict: true });
+  const first = await mergeDraft(draft, at({ a: 'theirs' }));
+  t.match(await mergeDraft(first ?? draft, at({ a: 'theirs', b: 'new' })), { text: /b: new/, conflicts: ['data.a'] });
+  t.equal(browser.paths().at(-1), '/openapi/v3/api/v1');
+});
+
+void t.test('a server that answers but is not ready is an outage, and its notice has sentences', async (t) => {
+  let status = 200;
+  const browser = openBrowser(t, () => new Response('', { status }));
+  let problem: string | undefined = undefined;
+  const outage = await browser.mount(() => useOutage({ value: [], problem }));
+  t.equal(outage.drawn, undefined);
+  status = 500;
+  await browser.advance(3_000);
+  t.match(outage.drawn, 'no quorum');
+  problem = 'connect ECONNREFUSED';
+  await outage.redraw();
+  t.match(outage.drawn, /^connect ECONNREFUSED\. This page/);
+});
 
 void t.test(
   "rebaseDraft updates a draft's resourceVersion after a status-only change, but not after any other change",

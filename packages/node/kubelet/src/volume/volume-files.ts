@@ -210,7 +210,7 @@ async function measureVolume(path: string, signal: AbortSignal): Promise<VolumeA
   return { ...(await measureTree(path, signal)), inodes: await countTreeEntries(path, signal) };
 }
 
-function listDisk({ root, readSpare }: VolumeFilesOptions): VolumeAnswers['list'] {
+function listDisk({ root, readSpare, trashMs }: VolumeFilesOptions): VolumeAnswers['list'] {
   const { bytes, inodes } = readSpare();
   const isDirectory = (name: string) => statSync(join(root, name), { throwIfNoEntry: false })?.isDirectory() === true;
   const lackingDisk = surveyDisks(root);
@@ -221,6 +221,7 @@ function listDisk({ root, readSpare }: VolumeFilesOptions): VolumeAnswers['list'
     ),
     spareBytes: bytes === Infinity ? undefined : Math.max(0, bytes),
     spareInodes: inodes === Infinity ? undefined : Math.max(0, inodes),
+    trashMs,
   };
 }
 

@@ -145,7 +145,10 @@ interface Execution {
  * Runs a command in the pod's first container, and returns the command's exit code. Errors from `execInPod` are passed
  * on.
  */
-export async function runInPod(session: Session, execution: Execution): Promise<number> {
+export async function runInPod(
+  session: Pick<Session, 'access' | 'namespace' | 'signal'>,
+  execution: Execution,
+): Promise<number> {
   const { execInPod } = await import('@flotilla/api-client/pod-exec');
   const { access, namespace, signal } = session;
   const { pod, command, user, hasFileRights, onStart, stdin, tty = false, onOutput = printOutput } = execution;

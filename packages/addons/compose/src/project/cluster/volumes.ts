@@ -18,7 +18,7 @@ import type { StackService } from '../../stack-service/stack-service.ts';
 import { type Project, withoutUnusedResources } from '../loader/project.ts';
 import { type External, projectLabel } from '../translation/context.ts';
 import { defaultVolumeName, dockerVolumeName, volumeClaimName } from '../translation/storage.ts';
-import { type Site, readState } from './project-state.ts';
+import { type ServiceState, type Site, readState } from './project-state.ts';
 import { listLinkedVolumes } from './shared-volumes.ts';
 
 export interface ProjectVolume {
@@ -46,19 +46,22 @@ export interface ProjectVolume {
   readonly createdAt: string;
 }
 
+/** Returns the names of the claims that a service mounts, whether it runs or is stopped. */
+export function listMountedClaims({ object: { spec, status }, pods }: ServiceState): readonly string[] {
+  return [
+    ...(spec.task.mounts ?? []).map(({ source }) => source),
+    ...[...(status?.anonymousVolumes ?? []), ...(status?.inheritedVolumes ?? [])].map(({ claim }) => claim),
+    ...pods.flatMap((pod) => pod.spec.volumes ?? []).map((volume) => volume.persistentVolumeClaim?.claimName),
+  ].filter((name) => name !== undefined);
+}
+
 /** Returns the named and anonymous volumes that were created for the project. */
 export async function listVolumes(site: Site): Promise<readonly ProjectVolume[]> {
   const { items } = await site.api.resource(persistentVolumeClaims).list({ namespace: site.namespace });
   // Read the services after listing the claims. A service records a claim in its status before the claim is created, so
   // in this order a new claim never looks dangling.
   const services = [...(await readState(site)).values()];
-  const used = new Set(
-    services.flatMap(({ object: { spec, status }, pods }) => [
-      ...(spec.task.mounts ?? []).map(({ source }) => source),
-      ...[...(status?.anonymousVolumes ?? []), ...(status?.inheritedVolumes ?? [])].map(({ claim }) => claim),
-      ...pods.flatMap((pod) => pod.spec.volumes ?? []).map((volume) => volume.persistentVolumeClaim?.claimName),
-    ]),
-  );
+  const used = new Set(services.flatMap(listMountedClaims));
   const linked = await listLinkedVolumes(site.api);
   return items
     .filter((claim) => !isTerminating(claim))

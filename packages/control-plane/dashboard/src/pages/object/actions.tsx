@@ -8,9 +8,11 @@ import { deletionWarning, drainWarnings, findReplicaManager, overlapWarning } fr
 import { isKind, qualifiedKindName } from '../../objects/kinds.ts';
 import { type RollingWorkload, isPaused, rollingKinds } from '../../objects/rollout.ts';
 import { Action } from '../../parts/action.tsx';
+import { withCode } from '../../parts/card.tsx';
 import { Notice, Problems } from '../../parts/marks.tsx';
 import { pathTo, findServedResource } from '../../server/discovery.ts';
 import { getJson } from '../../server/request.ts';
+import { useAnswer } from '../../server/use-answers.ts';
 import { useObjects } from '../../server/use-objects.ts';
 import { type Reader, useRepeated } from '../../server/use-repeated.ts';
 import { drainNode, patchSpec, deleteObject, restartWorkload, runNow, scaleWorkload } from '../../server/writes.ts';
@@ -163,6 +165,7 @@ function NodeActions({ node }: { readonly node: Node }): VNode {
         needs={{ verb: 'patch', object: node }}
         subject={subjectOf(node)}
         isDestructive
+        isStoppable
         run={(progress) => drainNode(node, progress)}
       >
         <p>
@@ -189,6 +192,19 @@ function DrainLosses({ node }: { readonly node: Node }): VNode {
   );
 }
 
+function ClaimLosses({ claim, warning }: { readonly claim: KubeObject; readonly warning: string }): VNode {
+  const { namespace, name } = claim.metadata;
+  const reading = useAnswer('claim-deletion', { namespace, name, pace: 'often' });
+  return (
+    <>
+      {(reading.value ?? [warning]).map((text) => (
+        <p key={text}>{withCode(text)}</p>
+      ))}
+      <Problems readings={[reading]} />
+    </>
+  );
+}
+
 function Delete({ object }: { readonly object: KubeObject }): VNode {
   const { name } = object.metadata;
   const { text, isGrave } = deletionWarning(object);
@@ -200,7 +216,7 @@ function Delete({ object }: { readonly object: KubeObject }): VNode {
       isDestructive
       run={() => deleteObject(object)}
     >
-      <p>{text} This cannot be undone.</p>
+      {isKind(object, 'PersistentVolumeClaim') ? <ClaimLosses claim={object} warning={text} /> : <p>{text}</p>}
       {isGrave && (
         <label class="field">
           Type its name to confirm

@@ -2,19 +2,35 @@
  * The Summary tabs of PersistentVolumeClaims, ConfigMaps and Secrets, which show their content and the pods and
  * workloads that use them.
  */
-import type { ConfigMap, KubeObject, PersistentVolumeClaim, Secret } from '@flotilla/api';
+import type { ClaimPlace, ConfigMap, KubeObject, PersistentVolumeClaim, Secret } from '@flotilla/api';
 import type { VNode } from 'preact';
-import { assessHealth } from '../../objects/health.ts';
 import { topLevel } from '../../objects/holdings.ts';
-import { findDependencies } from '../../objects/pod-spec.ts';
+import { isKind, referenceTo } from '../../objects/kinds.ts';
+import { describeUse } from '../../objects/pod-spec.ts';
 import { dataEntries } from '../../objects/secrets.ts';
 import { Card, Facts } from '../../parts/card.tsx';
-import { List, nameColumn } from '../../parts/list.tsx';
-import { Link, State } from '../../parts/marks.tsx';
+import { type Column, List, Table, nameColumn } from '../../parts/list.tsx';
+import { Link, Problems, State } from '../../parts/marks.tsx';
+import { useAnswer, useComposeServices, useHealth } from '../../server/use-answers.ts';
+import { useObjects } from '../../server/use-objects.ts';
 import { useWorkloads } from '../../server/use-workloads.ts';
+
+/** The columns of `flotilla volume list`. */
+const placeColumns: readonly Column<ClaimPlace>[] = [
+  {
+    title: 'Node',
+    cell: ({ node, used }) =>
+      node === undefined ? used ? 'All nodes' : '–' : <Link to={{ kind: 'Node', name: node }} />,
+  },
+  { title: 'Data', cell: ({ state, problem }) => <State tone={problem ? 'bad' : 'done'} word={state} why={problem} /> },
+  { title: 'Used', cell: ({ used = '–' }) => used },
+  { title: 'Last backup', isDetail: true, cell: ({ lastBackup }) => lastBackup },
+];
 
 export function ClaimSummary({ claim }: { readonly claim: PersistentVolumeClaim }): VNode {
   const { volumeName, storageClassName, resources } = claim.spec;
+  const { namespace, name } = claim.metadata;
+  const reading = useAnswer('claim', { namespace, name, version: volumeName, pace: 'rare' });
   const facts = {
     Requested: resources?.requests?.['storage'],
     Volume: volumeName ? <Link to={{ kind: 'PersistentVolume', name: volumeName }} /> : 'None yet',
@@ -25,6 +41,8 @@ export function ClaimSummary({ claim }: { readonly claim: PersistentVolumeClaim 
       <UsedBy object={claim} />
       <Card title="Storage">
         <Facts of={facts} />
+        {!reading.isForbidden && <Problems readings={[reading]} />}
+        {reading.value && <Table columns={placeColumns} rows={reading.value} keyOf={({ node }) => node} />}
       </Card>
     </>
   );
@@ -52,23 +70,29 @@ export function DataSummary({ object }: { readonly object: ConfigMap | Secret })
  * Lists the pods and workloads that use the object. Workloads are included because a workload may currently have no
  * pods.
  */
-export function UsedBy({ object: { kind, metadata } }: { readonly object: KubeObject }): VNode {
-  const { workloads, pods, readings } = useWorkloads(metadata.namespace);
-  const usesOf = (user: KubeObject): string =>
-    findDependencies(user)
-      .filter((one) => one.kind === kind && one.name === metadata.name)
-      .map(({ how }) => how)
-      .join('; ');
+export function UsedBy({ object }: { readonly object: KubeObject }): VNode {
+  const { namespace, name } = object.metadata;
+  const { workloads, pods, readings } = useWorkloads(namespace);
+  const isClaim = isKind(object, 'PersistentVolumeClaim');
+  const compose = useComposeServices(namespace, isClaim);
+  const services = useObjects('StackService', { namespace }).value ?? [];
+  const usesOf = (user: KubeObject): string => {
+    const service = compose.find(user);
+    if (!service) return describeUse(user, referenceTo(object));
+    return service.claims.includes(name) ? `as a volume of the Compose service ${service.name}` : '';
+  };
+  const users = [...services, ...topLevel(workloads), ...pods].filter(usesOf);
+  const assess = useHealth(namespace, users);
   return (
     <List
       title="Used by"
-      objects={[...topLevel(workloads), ...pods].filter(usesOf)}
+      objects={users}
       columns={[
         nameColumn,
         { title: 'How', cell: usesOf },
-        { title: 'State', cell: (user) => <State {...assessHealth(user)} why={undefined} /> },
+        { title: 'State', cell: (user) => <State {...assess(user)} why={undefined} /> },
       ]}
-      readings={readings}
+      readings={compose.reading.isForbidden ? readings : [...readings, compose.reading]}
       rowsPerPage={10}
       empty="No pod or pod template refers to it."
     />

@@ -8,7 +8,8 @@ import { Notice, Problems, Switch } from '../../parts/marks.tsx';
 import { linesPerContainer } from '../../server/container-log.ts';
 import { pathTo } from '../../server/discovery.ts';
 import { serverUrl } from '../../server/request.ts';
-import { useLog } from '../../server/use-log.ts';
+import { useAnswer, useComposeServices } from '../../server/use-answers.ts';
+import { removeTerminalEscapes, useLog } from '../../server/use-log.ts';
 import { maxContainers, useWorkloadLog } from '../../server/use-workload-log.ts';
 import { usePodsOf } from '../../server/use-workloads.ts';
 import { useContainerChoice } from './container-choice.tsx';
@@ -60,7 +61,7 @@ export function WorkloadLogs({ workload }: { readonly workload: KubeObject }): V
   const { lines, problems } = useWorkloadLog(sources, container);
   const isEmpty = sources.length === 0 && lines.length === 0 && readings.every(({ value }) => value !== undefined);
   const notices = [
-    ...(isEmpty ? ['There is no log, because no container of this workload has started.'] : []),
+    ...(isEmpty ? ['There is no log, because this workload has no container that has started.'] : []),
     ...(sources.length > maxContainers ? [`Only ${maxContainers} of ${sources.length} containers are shown.`] : []),
     ...problems.slice(0, maxProblems),
     ...(problems.length > maxProblems ? [`${problems.length - maxProblems} more logs can't be read.`] : []),
@@ -85,6 +86,32 @@ export function WorkloadLogs({ workload }: { readonly workload: KubeObject }): V
         </>
       }
       footer={<small>Up to {linesPerContainer} lines of each container</small>}
+    />
+  );
+}
+
+/** Shows `flotilla compose logs` for a service of a Compose project, and the logs of its pods for any other. */
+export function ServiceLogs({ service }: { readonly service: KubeObject }): VNode {
+  const { namespace } = service.metadata;
+  const [timestamps, setTimestamps] = useState(false);
+  const { reading: listing, find } = useComposeServices(namespace, true);
+  const found = find(service);
+  // The log of a stopped replica does not grow, and reading it takes a temporary pod.
+  const pace = found?.replicas.some(({ Pod }) => Pod !== '') ? 'often' : 'once';
+  const reading = useAnswer('compose-logs', found && { namespace, name: found.name, pace });
+  if (!found && (listing.value ?? listing.problem)) return <WorkloadLogs workload={service} />;
+  const lines = reading.value?.map(({ source, time, text }) => ({
+    source,
+    text: `${timestamps ? `${time} ` : ''}${removeTerminalEscapes(text)}\n`,
+  }));
+  return (
+    <LogView
+      lines={lines ?? []}
+      controls={<Switch label="Timestamps" onChange={setTimestamps} />}
+      notices={<Problems readings={[reading]} />}
+      footer={
+        <small>{(lines ?? reading.problem) ? `Up to ${linesPerContainer} lines of each replica` : 'Reading…'}</small>
+      }
     />
   );
 }

@@ -5,18 +5,18 @@
 import type { KubeObject } from '@flotilla/api';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { assessHealth } from '../../objects/health.ts';
 import { type Reference, isKind } from '../../objects/kinds.ts';
 import { linkTo } from '../../objects/route.ts';
 import { holdsSecret, withSecretsHidden } from '../../objects/secrets.ts';
 import { lazyComponent } from '../../parts/lazy.tsx';
 import { Problems, State } from '../../parts/marks.tsx';
 import { findServedResource } from '../../server/discovery.ts';
+import { useComposeServices, useHealth } from '../../server/use-answers.ts';
 import { useObjects } from '../../server/use-objects.ts';
 import { useIsAllowed } from '../../server/use-permissions.ts';
 import { hasPods } from '../../server/use-workloads.ts';
 import { Actions } from './actions.tsx';
-import { PodLogs, WorkloadLogs } from './logs.tsx';
+import { PodLogs, ServiceLogs, WorkloadLogs } from './logs.tsx';
 import { Summary } from './summary.tsx';
 import { Terminal } from './terminal.tsx';
 
@@ -39,6 +39,8 @@ function tabsOf(
     { name: 'summary', title: 'Summary', content: <Summary object={object} /> },
     { name: 'yaml', title: 'YAML', content: <Yaml key={String(isHidden)} object={object} isHidden={isHidden} /> },
   ];
+  if (isKind(object, 'StackService'))
+    return [...ofAll, { name: 'logs', title: 'Logs', content: <ServiceLogs service={object} /> }];
   if (hasPods(object)) return [...ofAll, { name: 'logs', title: 'Logs', content: <WorkloadLogs workload={object} /> }];
   if (!isKind(object, 'Pod')) return ofAll;
   return [
@@ -56,6 +58,8 @@ export function ObjectPage({ reference, tab }: { readonly reference: Reference; 
   const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name, ...(namespace && { namespace }) } };
   const mayExec = useIsAllowed({ verb: 'create', object: pod, subresource: 'exec' }) === true;
   const tabs = object ? tabsOf(object, { isRevealed, mayExec }) : [];
+  const assess = useHealth(namespace, object ? [object] : []);
+  const compose = useComposeServices(namespace, kind === 'StackService');
   const resource = findServedResource(kind);
   return (
     <>
@@ -65,7 +69,7 @@ export function ObjectPage({ reference, tab }: { readonly reference: Reference; 
             <a href={linkTo({ page: kind })}>{resource?.title ?? kind}</a>
             {resource?.isNamespaced && ` in ${namespace}`}
           </small>
-          <h1>{name}</h1> {object && <State {...assessHealth(object)} />}
+          <h1>{(object && compose.find(object)?.name) ?? name}</h1> {object && <State {...assess(object)} />}
         </div>
         {object && (
           <div class="buttons">

@@ -3,11 +3,13 @@
  * and Events that every object has.
  */
 import type { KubeObject } from '@flotilla/api';
+import { type Condition, conditionsOf } from '@flotilla/api/explanations';
 import type { VNode } from 'preact';
 import { labelTexts } from '../../objects/endpoints.ts';
-import { type Condition, conditionsOf, isPodRunning } from '../../objects/health.ts';
+import { isPodRunning } from '../../objects/health.ts';
 import { isKind, qualifiedKindName, referenceTo } from '../../objects/kinds.ts';
 import { cellText } from '../../objects/listing.ts';
+import { claimTemplateKind, podGroupKind, resourceClaimKind } from '../../objects/pod-spec.ts';
 import { Card, Facts, chips } from '../../parts/card.tsx';
 import { type Column, Table } from '../../parts/list.tsx';
 import { Age, Link, Problems } from '../../parts/marks.tsx';
@@ -19,6 +21,7 @@ import { KindPage } from '../kinds.tsx';
 import { WorkloadsPage } from '../workloads.tsx';
 import { ClaimSummary, DataSummary, UsedBy } from './data.tsx';
 import { IngressSummary, ServiceSummary } from './network.tsx';
+import { Gang, Why } from './scheduling.tsx';
 import { NodeSummary, PodSummary, WorkloadSummary } from './workload.tsx';
 
 const conditionColumns: readonly Column<Condition>[] = [
@@ -36,7 +39,9 @@ const conditionColumns: readonly Column<Condition>[] = [
 
 function answersOf(object: KubeObject): VNode | undefined {
   const { name, namespace } = object.metadata;
-  if (qualifiedKindName(object) === 'ServiceAccount') return <UsedBy object={object} />;
+  const kind = qualifiedKindName(object);
+  if (['ServiceAccount', resourceClaimKind, claimTemplateKind].includes(kind)) return <UsedBy object={object} />;
+  if (kind === podGroupKind) return <Gang namespace={namespace} name={name} />;
   if (hasPods(object)) return <WorkloadSummary workload={object} />;
   if (isKind(object, 'Pod')) return <PodSummary pod={object} />;
   if (isKind(object, 'Service')) return <ServiceSummary service={object} />;
@@ -59,6 +64,7 @@ export function Summary({ object }: { readonly object: KubeObject }): VNode {
   const areEventsFirst = isKind(object, 'Pod') && !isPodRunning(object);
   return (
     <>
+      {isKind(object, 'Pod') && !object.spec.nodeName && <Why pod={object} />}
       {areEventsFirst && events}
       {answersOf(object)}
       <Details object={object} />

@@ -27,7 +27,9 @@ import { Usage } from '../../parts/usage.tsx';
 import { useObjects } from '../../server/use-objects.ts';
 import { type Workloads, usePodsOf } from '../../server/use-workloads.ts';
 import { rollBack } from '../../server/writes.ts';
+import { Replicas } from '../addons.tsx';
 import { PodList } from '../pods.tsx';
+import { Gang } from './scheduling.tsx';
 
 const Diff = lazyComponent(async () => (await import('../../parts/code.tsx')).Diff);
 
@@ -38,6 +40,7 @@ export function WorkloadSummary({ workload }: { readonly workload: KubeObject })
   const { workloads, pods, readings } = usePodsOf(workload);
   return (
     <>
+      {isKind(workload, 'StackService') && <Replicas service={workload} />}
       {podSpecOf(workload) && <Containers object={workload} />}
       {isKind(workload, ...rollingKinds) && <Rollout workload={workload} />}
       {isKind(workload, 'CronJob') && <Jobs cronJob={workload} workloads={workloads} readings={readings} />}
@@ -57,9 +60,11 @@ function Jobs({ cronJob, workloads, readings }: Omit<Workloads, 'pods'> & { read
 }
 
 export function PodSummary({ pod }: { readonly pod: Pod }): VNode {
+  const group = pod.spec.schedulingGroup?.podGroupName;
   return (
     <>
       <Containers object={pod} />
+      {group !== undefined && <Gang namespace={pod.metadata.namespace} name={group} />}
       {isPodRunning(pod) && <Usage pods={[pod]} namespace={pod.metadata.namespace} />}
     </>
   );
@@ -106,7 +111,7 @@ function Containers({ object }: { readonly object: KubeObject }): VNode {
   ];
   const uses = findDependencies(object).map((one) => (
     <div>
-      {one.kind} <Link to={one} /> <span class="quiet">{one.how}</span>
+      {one.kind.split('.')[0]} <Link to={one} /> <span class="quiet">{one.how}</span>
     </div>
   ));
   return (
