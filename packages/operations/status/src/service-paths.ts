@@ -32,6 +32,23 @@ export function findTargetPort(pod: Pod, { port, targetPort = port }: ServicePor
   return typeof targetPort === 'number' ? targetPort : namedPort(pod, { name: targetPort, protocol: 'TCP' });
 }
 
+/**
+ * MySQL and MariaDB block a host after `max_connect_errors` connections without data, and clients behind a published
+ * port have the address of the node that would probe it. So a port with their number or name is never probed.
+ */
+function looksLikeMysql(...marks: readonly (string | number | undefined)[]): boolean {
+  return marks.some((mark) => mark === 3306 || /mysql|mariadb/i.test(String(mark)));
+}
+
+export function leadsToMysql(port: ServicePort, selected: readonly Pod[]): boolean {
+  const ofPods = selected.flatMap((pod) => {
+    const target = findTargetPort(pod, port);
+    const declared = pod.spec.containers.flatMap(({ ports = [] }) => ports);
+    return [target, declared.find(({ containerPort }) => containerPort === target)?.name];
+  });
+  return looksLikeMysql(port.port, port.name, port.appProtocol, ...ofPods);
+}
+
 export function planPodHops(ports: readonly ServicePort[], ready: readonly Pod[]): readonly Hop[] {
   const toHop = (pod: Pod, port: ServicePort): Hop => ({
     type: 'pod',
@@ -89,6 +106,7 @@ export function planHostPortHops({ spec, status, metadata }: Pod): readonly Hop[
       .flatMap(({ ports = [] }) => ports)
       // On the host's network, every declared port counts as a host port, whether or not it is meant for visitors.
       .filter(({ hostPort, protocol = 'TCP' }) => hostPort && protocol === 'TCP' && status?.podIP !== status?.hostIP)
+      .filter(({ name, containerPort, hostPort }) => !looksLikeMysql(name, containerPort, hostPort))
       .slice(0, maxPorts)
       .map(({ containerPort }): Hop => ({
         type: 'pod',

@@ -38,6 +38,7 @@ import { type PortReport, isPortReport, maxPortsPerNode, probePort } from './por
 import {
   type Hop,
   findTargetPort,
+  leadsToMysql,
   planHostPortHops,
   planLocalHops,
   planMachineHops,
@@ -70,6 +71,8 @@ interface Plan {
   readonly hops: readonly Hop[];
   /** True if nothing publishes the Service. One open port per pod is then enough, because charts declare optional ports. */
   readonly isInternal?: boolean;
+  /** True if a published port is left out because it leads to MySQL. */
+  readonly hasMysql?: boolean;
   readonly policies?: readonly NetworkPolicy[];
 }
 
@@ -77,8 +80,6 @@ interface Plan {
 type Tried = Hop & { readonly reason: string | undefined; readonly isBound: boolean };
 
 const maxServices = 500;
-/** MySQL blocks a host after `max_connect_errors` connections without data. */
-const mysqlPort = 3306;
 /** How long a local cluster's proxy needs to give up on a backend that refuses connections, or that drops them. */
 const lingerMs = { refused: 100, dropped: 2_500 };
 
@@ -124,6 +125,7 @@ export async function checkServices(visit: Visit): Promise<StatusReport> {
   const skipped = [
     ...counted(all.length - taken.length, 'more Service'),
     ...counted(untried, 'TCP port').map((ports) => `${ports} that no node has probed`),
+    ...(plans.some(({ hasMysql }) => hasMysql) ? ['MySQL ports'] : []),
     ...(hasUdp ? ['UDP ports'] : []),
   ];
   return mergeReports([
@@ -225,11 +227,23 @@ export function planService(service: Service, near: Neighborhood, cluster: Clust
   const unnamed = ports.filter((port) => ready.every((pod) => findTargetPort(pod, port) === undefined));
   if (unnamed[0] && (!isInternal || unnamed.length === ports.length))
     return { ...idle, problem: `has the targetPort ${unnamed[0].targetPort}, but its pods have no port of that name` };
-  if (isInternal) return { ...idle, isInternal, hops: planPodHops(ports, findDoubtfulPods(service, ready)) };
-  const planOuter = (): readonly Hop[] =>
-    cluster.clusterType === 'local' ? planLocalHops(service) : planMachineHops(service, cluster.nodes, ready);
+  const hasMysql = ports.some((port) => leadsToMysql(port, ready));
+  // One open port is enough for an internal Service, and that may be MySQL's.
+  if (isInternal)
+    return hasMysql ? idle : { ...idle, isInternal, hops: planPodHops(ports, findDoubtfulPods(service, ready)) };
+  const probed = ports.filter((port) => !leadsToMysql(port, ready));
+  const planOuter = (): readonly Hop[] => {
+    // The URLs of a local cluster don't say which port of the Service they lead to.
+    if (cluster.clusterType === 'local') return hasMysql ? [] : planLocalHops(service);
+    return planMachineHops({ ...service, spec: { ...spec, ports: probed } }, cluster.nodes, ready);
+  };
   const outer = isPublished(service) && !spec.loadBalancerSourceRanges?.length ? planOuter() : [];
-  return { ...idle, hops: [...planPodHops(ports, ready), ...outer], policies: findIsolatingPolicies(service, near) };
+  return {
+    ...idle,
+    hasMysql,
+    hops: [...planPodHops(probed, ready), ...outer],
+    policies: findIsolatingPolicies(service, near),
+  };
 }
 
 function findIngressPorts(service: Service, near: Neighborhood): readonly ServicePort[] {
@@ -257,10 +271,7 @@ function isScaledDown({ metadata, spec }: Service, { templates }: Neighborhood):
 function findDoubtfulPods(service: Service, ready: readonly Pod[]): readonly Pod[] {
   const isSpared = (pod: Pod, port: ServicePort): boolean =>
     pod.spec.containers.some(({ ports = [], readinessProbe }) =>
-      ports.some(
-        ({ containerPort }) =>
-          containerPort === findTargetPort(pod, port) && (readinessProbe !== undefined || containerPort === mysqlPort),
-      ),
+      ports.some(({ containerPort }) => containerPort === findTargetPort(pod, port) && readinessProbe !== undefined),
     );
   const isHandWritten = !service.metadata.ownerReferences?.length && service.spec.clusterIP !== 'None';
   return isHandWritten ? ready.filter((pod) => !tcpPortsOf(service).some((port) => isSpared(pod, port))) : [];

@@ -13,6 +13,7 @@ import { judgeCertificate } from '../dist/ingress-probes.js';
 import { createInventory, takeFairly } from '../dist/inventory.js';
 import { checkMistakes, policyPortNotes } from '../dist/mistake-notes.js';
 import { findLastingFailure } from '../dist/port-probes.js';
+import { planHostPortHops } from '../dist/service-paths.js';
 import { judgePlan, planService } from '../dist/services.js';
 import { checkWorkloads, workloadFindings } from '../dist/workload-findings.js';
 
@@ -71,6 +72,21 @@ void t.test(
         plan({ type: 'ClusterIP', ports: [{ port: 3306 }] }, { pods: [podWith({ ports: [{ containerPort: 3306 }] })] }),
         '',
       ],
+      [plan({ ports: [{ port: 3306 }] }), ''],
+      [
+        plan({ ports: [{ port: 13_306, targetPort: 3306 }, { port: 80 }] }),
+        `${atPod} a>192.0.2.0:80 b>192.0.2.0:80 b>192.0.2.1:80 a>192.0.2.1:80`,
+      ],
+      [plan({ ports: [{ port: 4000, name: 'tcp-mysql' }] }), ''],
+      [
+        plan(
+          { ports: [{ port: 1, targetPort: 'db' }] },
+          { pods: [podWith({ ports: [{ name: 'db', containerPort: 3306 }] })] },
+        ),
+        '',
+      ],
+      [plan({ type: 'ClusterIP', ports: [{ port: 3306 }] }), ''],
+      [{ hops: planHostPortHops(podWith({ ports: [{ containerPort: 3306, hostPort: 13_306 }] })) }, ''],
       [plan({ ports: [{ port: 53, protocol: 'UDP' }] }), ''],
     ] as const;
     for (const [{ hops }, expected] of cases)
