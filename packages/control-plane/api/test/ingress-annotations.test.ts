@@ -34,7 +34,7 @@ t.test("another controller's annotation blocks an Ingress unless its name and va
     blocking custom.example.com/auth-url http://login
     ignored ${nginx}/whitelist-source-range 0.0.0.0/0,::/0
     ignored ${nginx}/proxy-read-timeout 600
-    ignored ${nginx}/proxy-body-size 1g
+    ignored ${nginx}/proxy-buffer-size 8k
     ignored ${nginx}/proxy-buffering off
     ignored ${nginx}/ssl-redirect false
     ignored ${nginx}/backend-protocol HTTP
@@ -54,7 +54,7 @@ t.test("another controller's annotation blocks an Ingress unless its name and va
   }
 });
 
-t.test('annotations ask for a redirect or a backend protocol, unless they are waived', async (t) => {
+t.test('annotations ask for a redirect, a backend protocol or a limit on bodies, unless they are waived', async (t) => {
   const cases = [
     [{ 'flotilla.dev/https-redirect': 'true' }, { redirectsToHttps: true }],
     [{ 'flotilla.dev/https-redirect': 'yes' }, { redirectsToHttps: true }],
@@ -62,6 +62,9 @@ t.test('annotations ask for a redirect or a backend protocol, unless they are wa
     [{ [`${nginx}/ssl-redirect`]: 'True' }, { redirectsToHttps: true }],
     [{ [`${nginx}/ssl-redirect`]: 'true', 'flotilla.dev/ignore-annotations': `${nginx}/ssl-redirect` }, {}],
     [{ [`${nginx}/force-ssl-redirect`]: 'true' }, { redirectsToHttps: true }],
+    [{ [`${nginx}/proxy-body-size`]: '8M' }, { maxBodyBytes: 8 << 20 }],
+    [{ [`${nginx}/proxy-body-size`]: '100', 'nginx.org/client-max-body-size': '1k' }, { maxBodyBytes: 100 }],
+    [{ [`${nginx}/proxy-body-size`]: '0' }, {}],
     [{ [`${nginx}/backend-protocol`]: 'HTTPS' }, { backendProtocol: 'https' }],
     [{ [`${nginx}/backend-protocol`]: 'GRPC' }, { backendProtocol: 'h2c' }],
     [{ [`${nginx}/backend-protocol`]: 'GRPCS' }, { backendProtocol: 'h2' }],
@@ -70,6 +73,10 @@ t.test('annotations ask for a redirect or a backend protocol, unless they are wa
     const { settings, blocking } = judgeIngressAnnotations(annotated(annotations));
     t.strictSame([settings, blocking], [expected, []], JSON.stringify(annotations));
   }
+});
+
+t.test('a limit on bodies that is not a size blocks the Ingress', async (t) => {
+  t.match(judgeIngressAnnotations(annotated({ [`${nginx}/proxy-body-size`]: '1.5m' })).blocking, ['not a size']);
 });
 
 t.test('a waiver covers only the annotations that it names in full', async (t) => {

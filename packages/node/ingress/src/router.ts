@@ -57,7 +57,8 @@ export function createRouter(
       if (!backend) return undefined;
       if (backend.isPathRefused) return 'malformed';
       const listTargets = () => backends.targetsOf(backend);
-      return backend.rewritten ? { ...backend.rewritten, listTargets } : listTargets;
+      const [{ rewritten }, { maxBodyBytes }] = [backend, backend.settings];
+      return (rewritten ?? maxBodyBytes) === undefined ? listTargets : { listTargets, rewritten, maxBodyBytes };
     },
     clock,
     logger,

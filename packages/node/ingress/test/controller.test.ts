@@ -198,7 +198,7 @@ t.test(
     const metadata = {
       name: 'shop',
       namespace: 'shop',
-      annotations: { 'nginx.ingress.kubernetes.io/proxy-body-size': '1g' },
+      annotations: { 'nginx.ingress.kubernetes.io/proxy-buffer-size': '8k' },
     };
     const spec = { ingressClassName: 'nginx', rules: [{ host: 'shop.localhost' }] };
     await client.resource(ingresses).create({ apiVersion, kind: 'Ingress', metadata, spec });
@@ -212,7 +212,7 @@ t.test(
     };
     const shown = async () => (await client.resource(ingresses).get(metadata)).status?.loadBalancer?.ingress ?? [];
     t.match(await told('ListenFailed'), 'address already in use');
-    t.match(await told('AnnotationsIgnored'), 'proxy-body-size');
+    t.match(await told('AnnotationsIgnored'), 'proxy-buffer-size');
     t.match(await shown(), [{ hostname: 'localhost' }]);
     await createClass('nginx', 'k8s.io/ingress-nginx');
     t.match(await told('IngressClassNotServed'), 'Controller k8s.io/ingress-nginx');

@@ -1,7 +1,9 @@
 /** Tests which endpoints the HTTP proxy tries, for a request and for a probe. */
 import { once } from 'node:events';
 import { type RequestListener, createServer } from 'node:http';
+import { createServer as createHttp2Server } from 'node:http2';
 import type { AddressInfo } from 'node:net';
+import { Readable } from 'node:stream';
 import t, { type Test } from 'tap';
 import { ownNetwork, silentLogger, systemClock } from '@flotilla/base';
 import { createHttpProxy } from '../dist/proxy/http-proxy.js';
@@ -83,4 +85,36 @@ t.test("a probe connects through the route's checked dial, and needs an answer f
     });
     t.equal(headers.get('flotilla-probe'), result);
   }
+});
+
+t.test('a body above the limit gets 413, and never reaches the pod whole', async (t) => {
+  const received: number[] = [];
+  const count = (request: Readable, response: { end(): void }): void => {
+    let bytes = 0;
+    request.on('data', ({ length }: Buffer) => received.push((bytes += length))).on('end', () => response.end());
+  };
+  const http2Pod = createHttp2Server(count).listen(0, '127.0.0.1');
+  t.teardown(() => void http2Pod.close());
+  await once(http2Pod, 'listening');
+  const pods = { http: await listen(t, count), h2c: (http2Pod.address() as AddressInfo).port };
+  for (const backendProtocol of ['http', 'h2c'] as const) {
+    const target = {
+      host: '127.0.0.1',
+      port: pods[backendProtocol],
+      pool: 'shop',
+      dial: ownNetwork.dial,
+      backendProtocol,
+    };
+    const route = { listTargets: () => [target], maxBodyBytes: 100_000 };
+    const proxy = createHttpProxy({ find: () => route, clock: systemClock, logger: silentLogger });
+    const url = `http://127.0.0.1:${await listen(t, proxy.serve)}`;
+    const post = async (body: Buffer | Readable): Promise<number> =>
+      (await fetch(url, { method: 'POST', body, duplex: 'half' })).status;
+    const statuses = [];
+    for (const body of [100_000, 100_001, 3_000_000].map((bytes) => Buffer.alloc(bytes)))
+      statuses.push(await post(body), await post(Readable.from([body])));
+    proxy.close();
+    t.strictSame(statuses, [200, 200, 413, 413, 413, 413], backendProtocol);
+  }
+  t.equal(Math.max(...received), 100_000);
 });

@@ -34,6 +34,8 @@ export interface IngressSettings {
   readonly usesRegex?: true;
   /** The path that the pod gets instead of the request's, in which `$1` stands for the first group of the expression. */
   readonly rewriteTarget?: string;
+  /** The size of the largest request body that reaches a pod. Default: no limit. */
+  readonly maxBodyBytes?: number;
 }
 
 /** The annotations of other controllers that we implement, as `key=value` with the value in lower case. */
@@ -75,6 +77,21 @@ const hostWideNames =
   /^(?:auth-tls-|server-snippets?$|ssl-(?:ciphers|passthrough)$|client-ca$|mutual-authentication$|router\.tls\.options$)/u;
 /** Google's BackendConfig may hold a login or a firewall policy. */
 const serviceProtectionKeys = /^(?:beta\.)?cloud\.google\.com\/backend-config$/u;
+
+/** The names of the limit on a request's body in ingress-nginx, in HAProxy's controllers, and in NGINX's own. */
+const bodyLimitNames = /^(?:proxy|client-max)-body-size$/u;
+
+/** Parses a size such as `8m`, whose units are powers of 1024. Returns 0 for no limit, and undefined if it is no size. */
+function parseBodyLimit(value = ''): number | undefined {
+  const [, digits, unit = ''] =
+    /^(\d+)(?:([kmg])i?)?b?$/u.exec(
+      value
+        .trim()
+        .toLowerCase()
+        .replace(/^unlimited$/u, '0'),
+    ) ?? [];
+  return digits === undefined ? undefined : Number(digits) * 1024 ** ['', 'k', 'm', 'g'].indexOf(unit);
+}
 
 const always = (): boolean => true;
 const listOf = (value: string): readonly string[] => value.match(/[^\s,]+/gu) ?? [];
@@ -165,7 +182,11 @@ export function judgeIngressAnnotations(ingress: Ingress): {
   const ignored: string[] = [];
   for (const key of Object.keys(annotations).filter(isOfOtherController).sort()) {
     const setting = settingOf(key, annotations[key]);
-    if (waived.has(key) || isHarmless(key, annotations[key])) ignored.push(key);
+    if (bodyLimitNames.test(nameOf(key)) && !waived.has(key)) {
+      const bytes = parseBodyLimit(annotations[key]);
+      if (bytes === undefined) blocking.push(`${key} with a value that is not a size such as 8m`);
+      else if (bytes > 0) Object.assign(settings, { maxBodyBytes: Math.min(bytes, settings.maxBodyBytes ?? bytes) });
+    } else if (waived.has(key) || isHarmless(key, annotations[key])) ignored.push(key);
     else if (setting) {
       const problem = setting.usesRegex && findRegexPathProblem(ingress);
       if (problem === undefined) Object.assign(settings, setting);

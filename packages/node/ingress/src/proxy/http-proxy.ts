@@ -43,11 +43,10 @@ interface Redirect {
   readonly origin: string;
 }
 
-/** Sends the request to a backend under another path. */
-interface Rewrite {
+/** Sends the request to a backend under another path, or with a limit on its body. */
+interface Forwarding extends Pick<Forwarded, 'maxBodyBytes'> {
   readonly listTargets: ListTargets;
-  readonly path: string;
-  readonly query: string | undefined;
+  readonly rewritten?: { readonly path: string; readonly query: string | undefined } | undefined;
 }
 
 export interface HttpProxyOptions {
@@ -58,7 +57,7 @@ export interface HttpProxyOptions {
   find(
     destination: Destination,
     client: Client,
-  ): ListTargets | Rewrite | Redirect | 'blocked' | 'malformed' | undefined;
+  ): ListTargets | Forwarding | Redirect | 'blocked' | 'malformed' | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -84,6 +83,7 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
     if (isProbe) return answerProbe(request.headers, response as ServerResponse, route);
     if (!route) return reject(response, 404, 'default backend - 404');
     if (route === 'blocked') return reject(response, 503, 'the Ingress is blocked: see its Events');
+    if (Number(request.headers['content-length']) > (forwarded.maxBodyBytes ?? Infinity)) return rejectBody(response);
     const targets = route();
     if (targets.length === 0) return reject(response, 503, 'the Service has no ready endpoints');
     let exchange: Http1Exchange | undefined;
@@ -96,6 +96,7 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
       if (usesHttp2(target, request)) {
         const outcome = await http2.forward(target, { request, response, forwarded });
         if (hasClientLeft || outcome === 'answered') return;
+        if (outcome === 'too-large') return rejectBody(response);
         if (outcome === 'failed') break;
         if (outcome === 'retriable') continue;
       }
@@ -106,6 +107,7 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
       exchange = new Http1Exchange(connection, head, request, response);
       const attempt = await exchange.attempt;
       if (hasClientLeft || attempt.type === 'answered') return;
+      if (attempt.type === 'too-large') return rejectBody(response);
       logFailure(target, attempt.reason);
       if (attempt.type === 'malformed')
         return reject(
@@ -172,8 +174,9 @@ function routeRequest(find: HttpProxyOptions['find'], forwarded: Forwarded, prob
           { ...client, isSecure: true },
         );
   if (typeof route !== 'object' || 'origin' in route) return { forwarded, route };
-  const query = joinQueries(route.query, path.slice(destination.path.length));
-  return { forwarded: { ...forwarded, path: route.path + query }, route: route.listTargets };
+  const { listTargets, rewritten, maxBodyBytes } = route;
+  const sent = rewritten ? rewritten.path + joinQueries(rewritten.query, path.slice(destination.path.length)) : path;
+  return { forwarded: { ...forwarded, path: sent, maxBodyBytes }, route: listTargets };
 }
 
 interface Upgrade {
@@ -231,6 +234,10 @@ function redirect(response: Response, location: string): void {
 
 function reject(response: Response, status: number, text: string): void {
   (response as ServerResponse).writeHead(status, { 'content-type': 'text/plain', server: serverName }).end(`${text}\n`);
+}
+
+function rejectBody(response: Response): void {
+  reject(response, 413, 'the request body is larger than the Ingress allows');
 }
 
 /**

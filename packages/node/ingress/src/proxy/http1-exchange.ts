@@ -27,9 +27,9 @@ import { writeAndFree } from './write-and-free.ts';
 /** The result of one attempt to send a request to a pod. After `retriable`, another attempt may follow. */
 export type Attempt =
   | { readonly type: 'answered' }
-  | { readonly type: 'malformed' | 'retriable' | 'failed'; readonly reason: string };
+  | { readonly type: 'malformed' | 'retriable' | 'failed' | 'too-large'; readonly reason: string };
 
-export interface RequestHead {
+export interface RequestHead extends Pick<Forwarded, 'maxBodyBytes'> {
   readonly method: string;
   /** The request line and the headers, with one character for each byte. */
   readonly text: string;
@@ -37,7 +37,7 @@ export interface RequestHead {
 }
 
 /** @throws if the request has a part that HTTP/1.1 can't carry, and that the pod could read as further headers */
-export function encodeRequestHead({ method: asked = 'GET', path, headers }: Forwarded): RequestHead {
+export function encodeRequestHead({ method: asked = 'GET', path, headers, maxBodyBytes }: Forwarded): RequestHead {
   validateHeaderName(asked);
   const method = asked.toUpperCase();
   if (method === 'CONNECT' || /[^\x21-\xff]/u.test(path))
@@ -51,7 +51,7 @@ export function encodeRequestHead({ method: asked = 'GET', path, headers }: Forw
     isChunked ||= name === 'transfer-encoding';
     text += `${name}: ${value}\r\n`;
   }
-  return { method, text: `${text}connection: keep-alive\r\n\r\n`, isChunked };
+  return { method, text: `${text}connection: keep-alive\r\n\r\n`, isChunked, maxBodyBytes };
 }
 
 export class Http1Exchange implements ConnectionUser {
@@ -77,7 +77,10 @@ export class Http1Exchange implements ConnectionUser {
     connection.socket.cork();
     connection.socket.write(head.text, 'latin1');
     atTurnEnd(() => connection.socket.uncork());
-    if (hasBody(request)) sendBody(request, (this.#upload = createUpload(connection.socket, head)));
+    if (!hasBody(request)) return;
+    const onTooLarge = (): void => this.#fail('too-large', 'the body is too large');
+    this.#upload = createUpload(connection.socket, head);
+    sendBody(request, this.#upload, { maxBodyBytes: head.maxBodyBytes, onTooLarge });
   }
 
   onData(bytes: Buffer): void {
@@ -126,7 +129,7 @@ export class Http1Exchange implements ConnectionUser {
     this.#end({ isReusable: this.#parser.isReusable && this.#upload?.writableFinished !== false });
   }
 
-  #fail(type: 'malformed' | 'failed', reason: string): void {
+  #fail(type: 'malformed' | 'failed' | 'too-large', reason: string): void {
     if (!this.#connection) return;
     const isOutdated = this.#connection.isReused && mayRepeat(this.#request);
     this.#end({ isReusable: false });

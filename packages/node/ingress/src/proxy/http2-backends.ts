@@ -7,7 +7,14 @@ import { once } from 'node:events';
 import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from 'node:http2';
 import type { TLSSocket } from 'node:tls';
-import { type Clock, type Logger, countInterimResponses, errorMessageOf } from '@flotilla/base';
+import {
+  type Clock,
+  type Logger,
+  OperatingError,
+  countInterimResponses,
+  errorCodeOf,
+  errorMessageOf,
+} from '@flotilla/base';
 import { responseHeaders } from './headers.ts';
 import {
   type Forwarded,
@@ -32,7 +39,9 @@ interface Exchange {
  * After `retriable`, the request may go to another pod. After `failed`, the pod may have acted on it. `declined` means
  * that an HTTPS backend speaks only HTTP/1.1, and has not received the request.
  */
-type Outcome = 'answered' | 'retriable' | 'failed' | 'declined';
+type Outcome = 'answered' | 'retriable' | 'failed' | 'declined' | 'too-large';
+
+const bodyTooLarge = 'BODY_TOO_LARGE';
 
 /** An HTTPS backend gets HTTP/1.1, except for gRPC calls, which exist only in HTTP/2. */
 export function usesHttp2({ backendProtocol }: ProxyTarget, request: Request): boolean {
@@ -66,6 +75,7 @@ export function createHttp2Backends({ clock, logger }: { readonly clock: Clock; 
         logger.debug('backend pod did not respond', { pod, reason: errorMessageOf(error) });
         response.off('close', cancel);
         session?.destroy();
+        if (errorCodeOf(error) === bodyTooLarge) return 'too-large';
         return !session || (reused && mayRepeat(request)) ? 'retriable' : 'failed';
       }
     },
@@ -158,7 +168,8 @@ function relay(stream: ClientHttp2Stream, exchange: Exchange): Promise<void> {
         breakOff(response);
       }
     });
-    if (hasBody(request)) sendBody(request, stream);
+    const onTooLarge = (): void => void stream.destroy(new OperatingError(bodyTooLarge, 'the body is too large'));
+    if (hasBody(request)) sendBody(request, stream, { maxBodyBytes: exchange.forwarded.maxBodyBytes, onTooLarge });
   });
 }
 

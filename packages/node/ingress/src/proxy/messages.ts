@@ -18,6 +18,8 @@ export interface Forwarded {
   readonly path: string;
   /** The request headers for the pod, as a flat list of alternating names and values. */
   readonly headers: readonly string[];
+  /** The size of the largest body that the pod may get. Default: no limit. */
+  readonly maxBodyBytes?: number | undefined;
 }
 
 /** @param more further headers for the pod, as names and values in one flat list */
@@ -95,8 +97,20 @@ export function breakOff(response: Response): void {
   response.destroy(new Error('incomplete response from the backend'));
 }
 
+interface BodyLimit extends Pick<Forwarded, 'maxBodyBytes'> {
+  /** Must destroy the stream to the pod. It is called before the bytes that exceed the limit are written. */
+  onTooLarge(): void;
+}
+
 /** Streams a request's body to the pod. Node ends a canceled HTTP/2 request too, which must not look complete. */
-export function sendBody(request: Request, upstream: Writable): void {
+export function sendBody(request: Request, upstream: Writable, limit: BodyLimit): void {
+  let leftBytes = limit.maxBodyBytes ?? 0;
+  const count = ({ length }: Buffer): void => {
+    if ((leftBytes -= length) >= 0) return;
+    request.off('data', count);
+    limit.onTooLarge();
+  };
+  if (limit.maxBodyBytes !== undefined) request.on('data', count);
   request.pipe(upstream, { end: false });
   request.once('end', () => {
     if (!('stream' in request && request.aborted)) upstream.end();
