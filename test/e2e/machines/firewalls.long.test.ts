@@ -18,11 +18,13 @@ const firewalls = {
   ufw: {
     enable: 'ufw --force enable',
     reload: 'ufw reload',
+    allowPods: 'ufw allow from 10.244.0.0/16 to any port 9100 proto tcp',
     allow: (port: string) => `ufw allow ${port}`,
   },
   firewalld: {
     enable: 'systemctl enable --now firewalld; firewall-cmd --state',
     reload: 'firewall-cmd --reload',
+    allowPods: 'firewall-cmd --zone=trusted --add-port=9100/tcp',
     allow: (port: string) => `firewall-cmd --add-port=${port}; firewall-cmd --permanent --add-port=${port}`,
   },
 };
@@ -249,6 +251,22 @@ void t.test('a cluster works on a server that runs ufw and a worker that runs fi
       await testOpenPorts(t, cluster);
     },
   );
+  await t.test("pods reach another program's port on their machine only once the firewall allows it", async (t) => {
+    const listen = `systemd-run --unit=other perl -MIO::Socket -e '$s = IO::Socket::INET->new(LocalPort => 9100, Listen => 5); 1 while $s->accept'`;
+    for (const { name, address, sh, firewall } of bench.machines) {
+      const [pod] = (await podsOn(cluster.api, 'web', ['a', 'b'])).filter(({ spec }) => spec.nodeName === name);
+      const script = `for port in 9100 10250; do nc -w 2 ${address} $port </dev/null && echo $port; done; true`;
+      const listReached = async () =>
+        (await cluster.kubectl('exec', pod?.metadata.name ?? '', '--', 'sh', '-c', script)).trim();
+      await sh(`${listen}; until ss -ltn | grep -q :9100; do sleep 0.1; done`);
+      t.equal(await listReached(), '10250', name);
+      await sh(firewall.allowPods);
+      t.equal(await listReached(), '9100\n10250', name);
+      await sh(
+        `systemctl stop other; ${firewall.allowPods.replace('allow', 'delete allow').replace('--add', '--remove')}`,
+      );
+    }
+  });
   await t.test('pod networking and published ports keep working after ufw and firewalld are reloaded', async (t) => {
     await onBoth(bench, ({ sh, firewall }) => sh(firewall.reload));
     await testOpenPorts(t, cluster);

@@ -2,8 +2,13 @@
  * Adds the pod CIDR to firewalld's `trusted` zone, and removes it again. The change is made in both the runtime and the
  * permanent configuration. It therefore survives a reload without interruption, and does not itself need a reload,
  * which would discard the administrator's temporary rules.
+ *
+ * That zone lets pods' traffic be forwarded, but it would also open every port of the machine. So a rich rule rejects
+ * their connections to the machine. It comes after the ports that are opened in the zone, and firewalld accepts replies
+ * and connections to Services before it looks at any zone.
  */
 import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { shellWord } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { isInstalled, readJson, toolEnvironment, writeJson } from '@flotilla/linux';
 import { runTool } from './run-tool.ts';
@@ -17,6 +22,8 @@ const receiptFile = '/etc/firewalld/flotilla.json';
 
 interface Receipt {
   readonly range: string;
+  /** The rich rules that were added for the range. Versions before 0.3.0 added none. */
+  readonly rules?: readonly string[];
   /**
    * The content of {@link zoneFile}, if that file was created only to add the pod CIDR. The file is deleted on cleanup
    * if it is still unchanged.
@@ -42,25 +49,43 @@ export function hasZoneFor(range: string, table: string): boolean {
   return table.split('\n').some((rule) => rule.includes(`ip saddr ${range} `) && /(goto|jump) filter_IN_/.test(rule));
 }
 
+const hasRejection = (range: string, table: string): boolean => table.includes(`ip saddr ${range} reject`);
+
+/** A source of the zone is indented less than that of a rich rule. */
+const isSourceIn = (zoneText: string, range: string): boolean => zoneText.includes(`\n  <source address="${range}"`);
+
+const readZone = (): string => (existsSync(zoneFile) ? readFileSync(zoneFile, 'utf8') : '');
+
 /**
- * Configures a running firewalld to accept traffic from the pod CIDR. `firewall-cmd` is slow, so it runs only if the
- * range is missing from the kernel's rules.
+ * Configures a running firewalld to forward traffic from the pod CIDR, and to accept it at the given TCP ports.
+ * `firewall-cmd` is slow, so it runs only if something is missing from the kernel's rules.
  * @returns a description of each change made
  * @throws OperatingError `NETWORK_SETUP_FAILED` if a command fails
  */
-export async function trustInFirewalld(range: string): Promise<readonly string[]> {
-  if (hasZoneFor(range, await runTool(['nft', 'list', 'table', 'inet', 'firewalld']))) return [];
+export async function trustInFirewalld(range: string, ports: readonly number[]): Promise<readonly string[]> {
+  const table = await runTool(['nft', 'list', 'table', 'inet', 'firewalld']);
+  const earlier = readJson(receiptFile, isReceipt);
+  const isOurs = earlier?.range === range && isSourceIn(readZone(), range);
+  if (hasZoneFor(range, table) && (!isOurs || hasRejection(range, table))) return [];
   const zone = await ask('--permanent', `--get-zone-of-source=${range}`);
-  const addition = [`--zone=${zone ?? 'trusted'}`, `--add-source=${range}`];
-  if (zone === undefined) {
-    const isCreated = !existsSync(zoneFile);
+  const source = [`--zone=${zone ?? 'trusted'}`, `--add-source=${range}`];
+  const changes = hasZoneFor(range, table) ? [] : [source];
+  if (zone === undefined || isOurs) {
+    const rules = [
+      ...ports.map((port) => `rule family="ipv4" source address="${range}" port port="${port}" protocol="tcp" accept`),
+      `rule priority="32767" family="ipv4" source address="${range}" reject`,
+    ];
+    const limits = ['--zone=trusted', ...rules.map((rule) => `--add-rich-rule=${rule}`)];
+    const isCreated = !existsSync(zoneFile) || readZone() === earlier?.createdZone;
     await runTool(['firewall-cmd', '--state']);
-    writeJson(receiptFile, { range } satisfies Receipt);
-    await runTool(['firewall-cmd', '--permanent', ...addition]);
-    if (isCreated) writeJson(receiptFile, { range, createdZone: readFileSync(zoneFile, 'utf8') } satisfies Receipt);
+    writeJson(receiptFile, { range, rules } satisfies Receipt);
+    for (const change of [limits, ...(isOurs ? [] : [source])])
+      await runTool(['firewall-cmd', '--permanent', ...change]);
+    if (isCreated) writeJson(receiptFile, { range, rules, createdZone: readZone() } satisfies Receipt);
+    changes.unshift(limits);
   }
-  await runTool(['firewall-cmd', ...addition]);
-  return [`firewall-cmd ${addition.join(' ')}`];
+  for (const change of changes) await runTool(['firewall-cmd', ...change]);
+  return changes.map((change) => `firewall-cmd ${change.map(shellWord).join(' ')}`);
 }
 
 /**
@@ -70,14 +95,17 @@ export async function trustInFirewalld(range: string): Promise<readonly string[]
 export async function distrustInFirewalld(): Promise<void> {
   const receipt = readJson(receiptFile, isReceipt);
   if (!receipt) return;
-  const zoneText = existsSync(zoneFile) ? readFileSync(zoneFile, 'utf8') : '';
-  const removal = ['--zone=trusted', `--remove-source=${receipt.range}`];
-  const isPermanent = zoneText.includes(`"${receipt.range}"`);
+  const { range, rules = [] } = receipt;
+  const zoneText = readZone();
+  const ofRules = rules.length > 0 ? [['--zone=trusted', ...rules.map((rule) => `--remove-rich-rule=${rule}`)]] : [];
+  const removals = [['--zone=trusted', `--remove-source=${range}`], ...ofRules];
+  const permanent = zoneText.includes(`"${range}"`) ? removals : [];
   if (isInstalled('firewall-cmd') && (await ask('--state')) !== undefined) {
-    if (isPermanent) await runTool(['firewall-cmd', '--permanent', ...removal]);
-    if ((await ask(`--get-zone-of-source=${receipt.range}`)) === 'trusted') await runTool(['firewall-cmd', ...removal]);
-  } else if (isPermanent && isInstalled('firewall-offline-cmd')) {
-    await runTool(['firewall-offline-cmd', ...removal]);
+    for (const removal of permanent) await runTool(['firewall-cmd', '--permanent', ...removal]);
+    const isActive = (await ask(`--get-zone-of-source=${range}`)) === 'trusted';
+    for (const removal of isActive ? removals : ofRules) await runTool(['firewall-cmd', ...removal]);
+  } else if (isInstalled('firewall-offline-cmd')) {
+    for (const removal of permanent) await runTool(['firewall-offline-cmd', ...removal]);
   }
   const created = zoneText === receipt.createdZone ? [zoneFile, `${zoneFile}.old`] : [];
   for (const file of [...created, receiptFile]) rmSync(file, { force: true });

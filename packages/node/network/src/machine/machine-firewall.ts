@@ -1,6 +1,6 @@
 /**
  * Makes the pod network of a machine that Flotilla manages work with the administrator's firewall: the firewall accepts
- * traffic from pods, and still decides on all traffic from outside. On a machine without a firewall, none of this is
+ * what pods send to other pods, to Services and to Flotilla's ports, and still decides on all other traffic. On a machine without a firewall, none of this is
  * set up.
  */
 import { existsSync, readFileSync } from 'node:fs';
@@ -10,6 +10,12 @@ import type { LinkMaker } from './link-rules.ts';
 import { runScript, runTool } from './run-tool.ts';
 import { admissionRules, admissionTable } from './admission-rules.ts';
 import { trustInFirewalld } from './firewalld.ts';
+
+/**
+ * The TCP ports of the machine that pods reach without a Service: the API server, the kubelet, and the metrics of the
+ * proxy, the DNS server, the controller manager and the scheduler.
+ */
+const portsForPods = [6443, 10_250, 10_249, 9153, 10_257, 10_259];
 
 /** A chain as `nft --json` lists it. */
 interface Chain {
@@ -57,7 +63,13 @@ export function createMachineFirewall(options: MachineFirewallOptions): MachineF
   const writeRules = (uplink: Link, probeLinkIndex: number | undefined): Promise<void> =>
     options.writeTable(admissionRules({ ...options, uplink: uplink.ifname, probeLinkIndex }));
   const openIptables = (): Promise<readonly string[]> =>
-    runScript(new URL('./iptables-rules.sh', import.meta.url), pods, probeNamespace, String(firewallMarks.admitted));
+    runScript(
+      new URL('./iptables-rules.sh', import.meta.url),
+      pods,
+      probeNamespace,
+      String(firewallMarks.admitted),
+      portsForPods.join(),
+    );
 
   return {
     async guard({ links }, uplink) {
@@ -71,7 +83,7 @@ export function createMachineFirewall(options: MachineFirewallOptions): MachineF
         const [index] = await runScript(new URL('./return-path.sh', import.meta.url), probeNamespace, ownNetwork);
         await writeRules(uplink, Number(index));
       }
-      return [...(await openIptables()), ...(hasFirewalld ? await trustInFirewalld(pods) : [])];
+      return [...(await openIptables()), ...(hasFirewalld ? await trustInFirewalld(pods, portsForPods) : [])];
     },
     openIptables,
     isGuarding: () => isGuarding,

@@ -13,7 +13,7 @@ import { hasZoneFor } from '../../dist/machine/firewalld.js';
 import { inputFilterTables } from '../../dist/machine/machine-firewall.js';
 import { createMachineNetwork } from '../../dist/machine/machine-network.js';
 import { findMissingTables } from '../../dist/machine/managed-network.js';
-import { asRootOfNode, createUplink, ownNode, settings } from '../support/machine.ts';
+import { asRootOfNode, createUplink, ownNode, settings, startPod } from '../support/machine.ts';
 
 void t.test(
   "inputFilterTables lists the nftables tables that filter IPv4 input, including flotilla-admission but none of Flotilla's other tables",
@@ -120,5 +120,24 @@ void t.test(
     await network.connect([ownNode]);
     send('192.0.2.1', 53, 9);
     await receives(['192.0.2.1 9'], 'nothing passes without the probe namespace, until it is repaired');
+  },
+);
+
+void t.test(
+  "a firewall decides on pods' connections to the machine, except for Flotilla's ports",
+  asRootOfNode,
+  async (t) => {
+    createUplink(t);
+    const pod = await startPod(t);
+    const earlier = '-s 10.244.0.0/16 -m comment --comment flotilla-pods -j ACCEPT';
+    sh(`iptables -P INPUT DROP; iptables -A INPUT ${earlier}; iptables -A INPUT -p tcp --dport 80 -j ACCEPT
+    iptables -A INPUT -p tcp -j REJECT --reject-with icmp-host-prohibited
+    nft 'table ip flotilla-services { chain arriving { type nat hook prerouting priority -100; ip daddr 10.96.0.7 dnat to 192.0.2.11; }; }'`);
+    await openNetwork().connect([ownNode]);
+    // Nothing listens, so a connection that passes the firewall is refused.
+    const passes = (place: string): boolean =>
+      pod.run(`perl -MIO::Socket -e 'IO::Socket::INET->new(PeerAddr => "${place}"); print $!{ECONNREFUSED}'`) !== '0';
+    const places = ['192.0.2.11:22', '192.0.2.11:80', '192.0.2.11:10250', '10.96.0.7:22'];
+    t.strictSame(places.filter(passes), places.slice(1));
   },
 );
