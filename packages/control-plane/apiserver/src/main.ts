@@ -1,6 +1,8 @@
 /** Defines the `flotilla apiserver` daemon: its flags and how it starts the API server. */
 import type { StatusReport } from '@flotilla/api';
-import { rememberFiles, startPrimary, startWorker } from './server/processes.ts';
+import { type FileSource, diskFiles, recordFiles } from './config/file-source.ts';
+import type { ApiServerOptions } from './server/options.ts';
+import { rememberProgram, startPrimary, startWorker } from './server/processes.ts';
 import { apiServerOptionTable, apiServerOptions } from './server/flags.ts';
 import { type RunningApiServer, startApiServer } from './server/start.ts';
 import { type Clock, OperatingError, type OptionTable } from '@flotilla/base';
@@ -54,10 +56,8 @@ export function createApiServerDaemon(host: ApiServerHost = {}): Daemon<typeof t
         throw new OperatingError('INVALID_OPTIONS', '--processes needs the flotilla command');
       if (primary !== undefined && !process.send)
         throw new OperatingError('INVALID_OPTIONS', '--worker-of is only for processes that an API server starts');
-      const inputs = [program?.bundle, ...Object.values({ ...flags, 'audit-log-path': undefined }).flat()];
-      const assertUnchanged = rememberFiles(inputs.filter((value) => typeof value === 'string'));
-      const options = {
-        ...(await apiServerOptions(flags)),
+      const readOptions = async (source: FileSource): Promise<ApiServerOptions> => ({
+        ...(await apiServerOptions(flags, source)),
         flags,
         ...(primary === undefined && { cacheWarmUpDelayMs }),
         ...(dashboardDirectory !== undefined && { dashboardDirectory }),
@@ -67,11 +67,14 @@ export function createApiServerDaemon(host: ApiServerHost = {}): Daemon<typeof t
             : checkCluster &&
               ((signal: AbortSignal) => checkCluster({ stateDirectory, address: server.address, clock, signal })),
         logger: context.logger(parseLogLevel(flags['log-level'])),
-      };
-      const start = (): Promise<RunningApiServer> => {
-        if (primary !== undefined) return startWorker(options, primary);
-        if (!program || fixedSize === 1) return startApiServer(options);
-        return startPrimary(options, { command: program.command, flags, assertUnchanged, fixedSize }, context);
+      });
+      const start = async (): Promise<RunningApiServer> => {
+        if (primary !== undefined) return startWorker(readOptions, primary);
+        if (!program || fixedSize === 1) return startApiServer(await readOptions(diskFiles));
+        const assertSameProgram = rememberProgram(program.bundle);
+        const { source, reading } = recordFiles();
+        const plan = { command: program.command, flags, reading, assertSameProgram, fixedSize };
+        return startPrimary(await readOptions(source), plan, context);
       };
       const server: RunningApiServer = await start();
       const { stopped, accept, address } = server;

@@ -1,5 +1,6 @@
 /** Decodes the store's values without a running API server, such as those in a backup. */
 import type { KubeObject } from '@flotilla/api';
+import { diskFiles } from './config/file-source.ts';
 import { decodeUtf8 } from '@flotilla/base';
 import { decodeStored } from './cache/version.ts';
 import { readEncryption } from './encryption/configuration.ts';
@@ -15,6 +16,6 @@ export async function decodeStoredObjects(
   entries: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[],
   encryptionFile: string,
 ): Promise<readonly KubeObject[]> {
-  const chain = [...(await readEncryption(encryptionFile)).flatMap(({ providers }) => providers), identity];
+  const chain = [...(await readEncryption(encryptionFile, diskFiles)).flatMap(({ providers }) => providers), identity];
   return entries.map((entry) => decodeStored(decrypt(chain, entry, decodeUtf8(entry.key)).value));
 }

@@ -10,6 +10,7 @@ import { ApiError, type Kind, type KubeObject, type Resource, type Target } from
 import type { KindCache } from '../cache/kind-cache.ts';
 import { type Version, versionToObject } from '../cache/version.ts';
 import type { Freshness } from '../cache/freshness.ts';
+import type { AcknowledgedWrite, Revocations } from '../cache/revocations.ts';
 import { collectionPrefix, objectKey } from '../store/keys.ts';
 import type { ClusterReader } from './plugin.ts';
 
@@ -23,11 +24,8 @@ export interface ClusterReaders {
    *   a cache does not catch up in time.
    */
   decide<T>(signal: AbortSignal, decision: (cluster: ClusterReader) => Promise<T>): Promise<T>;
-  /**
-   * Records that this server wrote an object of the resource at the given revision, so that later reads wait for that
-   * write.
-   */
-  wrote(resource: Resource, revision: number): void;
+  /** Records a write of this process before it is acknowledged, so that later decisions wait for it. */
+  wrote(write: AcknowledgedWrite): void;
 }
 
 type Look = (cache: KindCache) => readonly Version[];
@@ -43,7 +41,7 @@ const anyOne: Look = (cache) => cache.list('', () => true, { limit: 1 });
 
 export function clusterReaders(
   cacheOf: (target: Pick<Target, 'kind'>) => KindCache,
-  freshness: Freshness,
+  { freshness, revocations }: { readonly freshness: Freshness; readonly revocations: Revocations },
 ): ClusterReaders {
   // The keys are weak, so that a deleted CustomResourceDefinition's schemas and validators can be collected.
   const written = new WeakMap<Resource, number>();
@@ -108,9 +106,15 @@ export function clusterReaders(
   };
 
   return {
-    wrote: (resource, revision) => void written.set(resource, Math.max(revision, written.get(resource) ?? 0)),
+    wrote(write) {
+      const { kind } = write.target;
+      written.set(kind.resource, Math.max(write.revision, lastWrite(kind)));
+      revocations.record(write);
+    },
     open: (signal) => readerOf((kind) => current(kind, signal)),
     async decide(signal, decision) {
+      const behind = revocations.pending('admission', signal);
+      if (behind) await behind;
       const readings: Reading[] = [];
       try {
         return await decision(readerOf((kind) => current(kind, signal), readings));

@@ -1,41 +1,46 @@
 /**
- * Writes the audit log file, with one line for each event. Events are buffered and written in batches in the
- * background. A file that grows too large is rotated (renamed with a timestamp), and old files are removed.
+ * Writes the audit log, with one line for each event. Events are written in batches in the background. An event is
+ * either written, or its loss is logged and counted.
+ *
+ * Each process of an API server appends its own batches to the file, so that none depends on another's health. The
+ * primary is the log's _owner_: it alone rotates the file, and it alone writes to a pipe, where batches could interleave.
  */
-import { createReadStream, createWriteStream } from 'node:fs';
-import { type FileHandle, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
-import { basename, dirname, extname, join } from 'node:path';
+import { type FileHandle, mkdir, open } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import process from 'node:process';
-import { pipeline } from 'node:stream/promises';
-import { createGzip } from 'node:zlib';
-import { type Clock, type Logger, OperatingError, type Timer, errorMessageOf } from '@flotilla/base';
+import { type Clock, type Logger, OperatingError, type Timer, errorMessageOf, markHandled } from '@flotilla/base';
+import type { Metrics } from '@flotilla/base/metrics';
+import { type AuditLogOptions, setAside } from './rotation.ts';
 
-export interface AuditLogOptions {
-  /** The path of the log file. `-` means standard output, which is not rotated. */
-  readonly path: string;
-  /** The size at which the file is rotated. 0 disables rotation. */
-  readonly maxSizeBytes: number;
-  /** The age after which rotated files are removed. 0 means no age limit. */
-  readonly maxAgeMs: number;
-  /** The number of rotated files to keep. 0 keeps all files. */
-  readonly maxBackups: number;
-  /** Whether rotated files are compressed. */
-  readonly compress: boolean;
+export interface AuditLogOwner {
+  /** Resolves when the lines are written. */
+  writeBatch(lines: string): Promise<void>;
+  /** Rotates the file if it has reached its maximum size. */
+  rotate(): Promise<void>;
 }
 
-export interface AuditLog {
+export interface AuditLog extends AuditLogOwner {
   write(line: string): void;
+  /** Writes the buffered events. */
+  flush(): Promise<void>;
+  reportLoss(events: number, reason: string): void;
   /** Writes the buffered events and closes the file. */
   close(): Promise<void>;
 }
 
-const gatherMs = 100;
-/**
- * Maximum size of the buffered events. Further events are dropped to limit memory use, and the API server logs how many
- * were dropped.
- */
+export interface AuditLogContext {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  /** Default: this process owns the log. */
+  readonly owner?: AuditLogOwner | undefined;
+  /** Resolves when the other processes have finished the batches that they are writing. */
+  readonly awaitWriters?: (() => Promise<void>) | undefined;
+}
+
+const gatherMs = 20;
+/** Maximum size of the buffered events. Further events are dropped. */
 const waitingMaxBytes = 64 * 1024 * 1024;
-const timeInName = /\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}/u;
 
 /**
  * Checks that the audit log file can be opened for writing, so that the API server does not start without its
@@ -44,7 +49,7 @@ const timeInName = /\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}/u;
  */
 export async function checkAuditLog({ path }: AuditLogOptions): Promise<void> {
   try {
-    if (path !== '-') await (await openFile(path)).handle.close();
+    if (path !== '-') await (await openFile(path)).close();
   } catch (error) {
     throw new OperatingError('INVALID_OPTIONS', `cannot write the audit log: ${errorMessageOf(error)}`, {
       cause: error,
@@ -52,96 +57,133 @@ export async function checkAuditLog({ path }: AuditLogOptions): Promise<void> {
   }
 }
 
-export function openAuditLog(options: AuditLogOptions, { clock, logger }: { clock: Clock; logger: Logger }): AuditLog {
+export function openAuditLog(options: AuditLogOptions, context: AuditLogContext): AuditLog {
+  const { clock, logger, metrics } = context;
+  const generated = metrics
+    .counter({ name: 'apiserver_audit_event_total', help: 'Audit events that were generated.' })
+    .with();
+  const failed = metrics
+    .counter({ name: 'apiserver_audit_error_total', help: 'Audit events that were lost.', labels: ['plugin'] })
+    .with('log');
+  const file = new LogFile(options, context);
   let waiting: string[] = [];
   let waitingBytes = 0;
-  let lost = 0;
+  let dropped = 0;
   let timer: Timer | undefined;
-  let writing: Promise<void> = Promise.resolve();
-  let file: { readonly handle: FileHandle; size: number } | undefined;
 
+  const logLoss = (events: number, reason: string): void => logger.error('audit events were lost', { events, reason });
+  const reportLoss = (events: number, reason: string): void => {
+    failed.add(events);
+    logLoss(events, reason);
+  };
+  const writeWaiting = async (): Promise<void> => {
+    const lines = waiting;
+    [waiting, waitingBytes] = [[], 0];
+    if (lines.length === 0) return;
+    await file.append(lines.join('')).catch((error: unknown) => reportLoss(lines.length, errorMessageOf(error)));
+  };
+  let writing: Promise<void> = Promise.resolve();
+  const inTurn = (step: () => Promise<void>): Promise<void> => {
+    const done = writing.then(step);
+    // The caller gets the error, and the next step runs in any case.
+    writing = done.catch(() => undefined);
+    return done;
+  };
   const flush = (): Promise<void> => {
     timer?.cancel();
     timer = undefined;
-    writing = writing.then(writeWaiting).catch((error: unknown) => {
-      logger.error('failed to write the audit log', { error: errorMessageOf(error) });
-    });
-    return writing;
-  };
-
-  const writeWaiting = async (): Promise<void> => {
-    if (waiting.length === 0) return;
-    const bytes = Buffer.from(waiting.join(''));
-    waiting = [];
-    waitingBytes = 0;
-    if (lost > 0) logger.error('audit buffer is full; events were dropped', { lost });
-    lost = 0;
-    if (options.path === '-') {
-      process.stdout.write(bytes);
-      return;
-    }
-    const { maxSizeBytes } = options;
-    file ??= await openFile(options.path);
-    if (maxSizeBytes > 0 && file.size > 0 && file.size + bytes.length > maxSizeBytes) {
-      await file.handle.close();
-      file = undefined;
-      await setAside(options, clock.wallMs());
-      file = await openFile(options.path);
-    }
-    await file.handle.appendFile(bytes);
-    file.size += bytes.length;
+    // This doesn't wait for its turn, because the write that blocks the buffer may never end.
+    if (dropped > 0) logLoss(dropped, 'the buffer is full');
+    dropped = 0;
+    return inTurn(writeWaiting);
   };
 
   return {
     write(line) {
+      generated.add();
       if (waitingBytes + line.length > waitingMaxBytes) {
-        lost++;
-        return;
+        dropped++;
+        failed.add();
+      } else {
+        waiting.push(line);
+        waitingBytes += line.length;
       }
-      waiting.push(line);
-      waitingBytes += line.length;
-      timer ??= clock.after(gatherMs, () => void flush());
+      timer ??= clock.after(dropped > 0 ? 1_000 : gatherMs, () => void flush());
     },
-    async close() {
-      await flush();
-      await file?.handle.close();
-      file = undefined;
-    },
+    flush,
+    reportLoss,
+    writeBatch: (lines) => inTurn(() => file.append(lines)),
+    rotate: () => inTurn(() => file.append('')),
+    close: () => flush().then(() => file.close()),
   };
 }
 
-async function openFile(path: string): Promise<{ handle: FileHandle; size: number }> {
-  await mkdir(dirname(path), { recursive: true });
-  const handle = await open(path, 'a', 0o600);
-  return { handle, size: (await handle.stat()).size };
+/** The file is opened for each batch, so that a batch follows a rotation, also one by a program such as logrotate. */
+class LogFile {
+  readonly #options: AuditLogOptions;
+  readonly #context: AuditLogContext;
+  /** A named pipe or a device stays open, because its reader would otherwise see the end of the log. */
+  #pipe: FileHandle | undefined;
+
+  constructor(options: AuditLogOptions, context: AuditLogContext) {
+    this.#options = options;
+    this.#context = context;
+  }
+
+  async append(lines: string, { mayRotate = true } = {}): Promise<void> {
+    const { path, maxSizeBytes } = this.#options;
+    const { owner } = this.#context;
+    if (path === '-') return this.#writeToPipe(lines, writeToStandardOutput);
+    const bytes = Buffer.from(lines);
+    const handle = this.#pipe ?? (await openFile(path));
+    try {
+      const stats = await handle.stat();
+      if (!stats.isFile()) this.#pipe = handle;
+      if (this.#pipe) return await this.#writeToPipe(lines, () => writeWhole(handle, bytes));
+      const isFull = maxSizeBytes > 0 && stats.size + bytes.length > maxSizeBytes;
+      if (isFull && mayRotate && !owner && stats.size > 0 && (await this.#rotate()))
+        return await this.append(lines, { mayRotate: false });
+      await writeWhole(handle, bytes);
+      if (isFull && owner) markHandled(owner.rotate());
+      if ((await handle.stat()).nlink === 0) throw new Error(`${path} was removed during the write`);
+    } finally {
+      if (!this.#pipe) await handle.close();
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.#pipe?.close();
+    this.#pipe = undefined;
+  }
+
+  /** Resolves to false if the rotation fails, because a file that is too large is better than lost events. */
+  async #rotate(): Promise<boolean> {
+    const { clock, logger, awaitWriters } = this.#context;
+    try {
+      await setAside(this.#options, clock.wallMs(), awaitWriters);
+      return true;
+    } catch (error) {
+      logger.error('failed to rotate the audit log', { error: errorMessageOf(error) });
+      return false;
+    }
+  }
+
+  /** A worker writes to the pipe itself only if the primary fails to, as when it has exited. */
+  #writeToPipe(lines: string, write: (lines: string) => Promise<void>): Promise<void> {
+    return this.#context.owner?.writeBatch(lines).catch(() => write(lines)) ?? write(lines);
+  }
 }
 
-/**
- * Rotates the log file and removes old rotated files. For example, `audit.log` is renamed to
- * `audit-2026-01-31T12-00-00.000.log`.
- */
-async function setAside(options: AuditLogOptions, nowMs: number): Promise<void> {
-  const { path, maxAgeMs, maxBackups, compress } = options;
-  const ending = extname(path);
-  const stem = `${basename(path, ending)}-`;
-  const aside = join(
-    dirname(path),
-    `${stem}${new Date(nowMs).toISOString().replaceAll(':', '-').replace('Z', '')}${ending}`,
-  );
-  await rename(path, aside);
-  if (compress) {
-    await pipeline(createReadStream(aside), createGzip(), createWriteStream(`${aside}.gz`, { mode: 0o600 }));
-    await rm(aside);
-  }
-  // Match the whole file name, because the directory may contain other files with the same prefix, such as
-  // `audit-policy.yaml`.
-  const isAside = (name: string): boolean =>
-    [ending, `${ending}.gz`].some((end) => name.replace(timeInName, '') === stem + end) && timeInName.test(name);
-  const names = (await readdir(dirname(path))).filter(isAside).toSorted();
-  const surplus = maxBackups > 0 ? names.slice(0, Math.max(0, names.length - maxBackups)) : [];
-  for (const name of names) {
-    const file = join(dirname(path), name);
-    const isOld = maxAgeMs > 0 && (await stat(file)).mtimeMs < nowMs - maxAgeMs;
-    if (isOld || surplus.includes(name)) await rm(file);
-  }
+function writeToStandardOutput(lines: string): Promise<void> {
+  return new Promise((resolve, reject) => process.stdout.write(lines, (error) => (error ? reject(error) : resolve())));
+}
+
+/** Unlike `appendFile`, this makes one system call, so that another process's batch can't land inside a line. */
+async function writeWhole(handle: FileHandle, bytes: Buffer): Promise<void> {
+  for (let offset = 0; offset < bytes.length;) offset += (await handle.write(bytes, offset)).bytesWritten;
+}
+
+async function openFile(path: string): Promise<FileHandle> {
+  await mkdir(dirname(path), { recursive: true });
+  return open(path, 'a', 0o600);
 }

@@ -5,6 +5,7 @@
 import { type Schema, anything, boolean, list, mapping, oneOf, optional, text } from '@flotilla/base/schema';
 import { type Attributes, type ResourceAttributes } from '../request/attributes.ts';
 import type { User } from '../request/user.ts';
+import type { FileSource } from '../config/file-source.ts';
 import { readConfiguration } from '../config/files.ts';
 
 const levels = ['None', 'Metadata', 'Request', 'RequestResponse'] as const;
@@ -79,8 +80,8 @@ const schema = mapping({
  * Reads and validates an audit policy file.
  * @throws OperatingError `INVALID_OPTIONS` if the file is unreadable or invalid.
  */
-export function readAuditPolicy(path: string): Promise<AuditPolicy> {
-  return readConfiguration(path, schema);
+export function readAuditPolicy(path: string, source: FileSource): Promise<AuditPolicy> {
+  return readConfiguration(path, schema, source);
 }
 
 const nothing: AuditDecision = { level: 'None', omitStages: [], omitManagedFields: false };

@@ -8,7 +8,8 @@ import { type Clock, type Logger, errorMessageOf } from '@flotilla/base';
 import { ApiError, unauthorized } from '@flotilla/api';
 import type { ClientCertificate } from '@flotilla/wire';
 import { decodeJwt } from 'jose';
-import { type User, anonymous, authenticatedUser } from '../request/user.ts';
+import type { Revocations } from '../cache/revocations.ts';
+import { type User, anonymous, authenticatedUser, nodeNameOf } from '../request/user.ts';
 import type { Credentials } from './credentials.ts';
 import type { NodeKeyGuard } from './node-identities.ts';
 
@@ -67,6 +68,7 @@ export interface AuthenticatorOptions {
    * certificate is accepted.
    */
   readonly nodeKeys?: NodeKeyGuard | undefined;
+  readonly revocations: Revocations;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -77,6 +79,7 @@ export function createAuthenticator({
   anonymousAuth,
   anonymousPaths,
   nodeKeys,
+  revocations,
   clock,
   logger,
 }: AuthenticatorOptions): Authenticator {
@@ -98,6 +101,7 @@ export function createAuthenticator({
     }
   };
   const review = async (question: TokenQuestion): Promise<TokenVerdict> => {
+    await revocations.pending('credentials', question.signal);
     const rejections = ['invalid bearer token'];
     for (const authenticator of tokens) {
       const verdict = await verdictOf(authenticator, question);
@@ -125,7 +129,9 @@ export function createAuthenticator({
       if (certificate) {
         if (certificate.commonName === '') throw unauthorized();
         const user = certifiedUser(certificate);
-        return nodeKeys?.authenticate(user, certificate, signal) ?? user;
+        if (!nodeKeys || nodeNameOf(user) === undefined) return user;
+        const check = (): User | Promise<User> => nodeKeys.authenticate(user, certificate, signal);
+        return revocations.pending('credentials', signal)?.then(check) ?? check();
       }
       if (authorization === undefined) {
         if (anonymousAuth && path !== undefined && anonymousPaths?.includes(path) !== false) return anonymous;

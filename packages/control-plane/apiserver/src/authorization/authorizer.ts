@@ -1,13 +1,15 @@
 /**
  * Authorizes requests. The authorization modes are consulted in order. The first mode that allows or denies a request
- * decides, and a request that no mode allows is forbidden. A stale cache may allow a request, but never causes a
- * rejection: before a request is rejected, the modes that depend on stored objects wait for their caches to catch up
- * and then decide again.
+ * decides, and a request that no mode allows is forbidden. A stale cache never causes a rejection: before a
+ * request is rejected, the modes that depend on stored objects wait for their caches to catch up and then decide again.
+ * It may allow a request only until a revocation through another API server has reached it.
  */
 import { type Kind, ingressUser } from '@flotilla/api';
 import type { Attributes } from '../request/attributes.ts';
 import type { KnownObjects } from '../cache/known-objects.ts';
-import type { User } from '../request/user.ts';
+import type { Revocations } from '../cache/revocations.ts';
+import { type User, nodeNameOf } from '../request/user.ts';
+import { roleKinds } from './role-index.ts';
 import type { Rule } from './rules.ts';
 
 export interface Decision {
@@ -52,6 +54,7 @@ export interface Authorizer {
 export interface AuthorizerOptions {
   readonly modes: readonly AuthorizationMode[];
   readonly objects: KnownObjects;
+  readonly revocations: Revocations;
   /** Resolves when the default roles exist. */
   readonly ready: Promise<void>;
 }
@@ -70,7 +73,7 @@ function exceedsTlsSecrets(attributes: Attributes): boolean {
   return !fieldSelector.some(({ label, equal, value }) => label === 'type' && equal && value === 'kubernetes.io/tls');
 }
 
-export function createAuthorizer({ modes, objects, ready }: AuthorizerOptions): Authorizer {
+export function createAuthorizer({ modes, objects, revocations, ready }: AuthorizerOptions): Authorizer {
   const storedKinds = [...new Set(modes.flatMap(({ kinds }) => kinds))];
   const haveObjects = modes.some(({ kinds }) => kinds.length > 0);
   const haveOthers = modes.some(({ kinds }) => kinds.length === 0);
@@ -79,19 +82,27 @@ export function createAuthorizer({ modes, objects, ready }: AuthorizerOptions): 
     await objects.renew(storedKinds, signal);
   };
 
+  const decide = (user: User, attributes: Attributes, signal: AbortSignal): Decision | Promise<Decision> => {
+    const asked = haveOthers ? modes.map(answeredOnce) : modes;
+    const first = firstDecision(asked, user, attributes);
+    const orRenewed = async (decision: Decision): Promise<Decision> => {
+      if (decision.verdict === 'allowed' || !haveObjects) return decision;
+      await renew(signal);
+      return firstDecision(asked, user, attributes);
+    };
+    if (first instanceof Promise) return first.then(orRenewed);
+    return first.verdict === 'allowed' ? first : orRenewed(first);
+  };
+
   return {
     allows(user, attributes, signal = new AbortController().signal) {
       if (user.groups.includes(mastersGroup)) return allowed;
       if (user.name === ingressUser && exceedsTlsSecrets(attributes)) return onlyTlsSecrets;
-      const asked = haveOthers ? modes.map(answeredOnce) : modes;
-      const first = firstDecision(asked, user, attributes);
-      const orRenewed = async (decision: Decision): Promise<Decision> => {
-        if (decision.verdict === 'allowed' || !haveObjects) return decision;
-        await renew(signal);
-        return firstDecision(asked, user, attributes);
-      };
-      if (first instanceof Promise) return first.then(orRenewed);
-      return first.verdict === 'allowed' ? first : orRenewed(first);
+      const roles = revocations.pending('roles', signal, roleKinds);
+      const graph =
+        nodeNameOf(user) === undefined ? undefined : revocations.pending('credentials', signal, storedKinds);
+      if (!roles && !graph) return decide(user, attributes, signal);
+      return Promise.all([roles, graph]).then(() => decide(user, attributes, signal));
     },
 
     async rulesFor(user, namespace, signal = new AbortController().signal) {

@@ -6,6 +6,7 @@ import { dirname, resolve } from 'node:path';
 import { accessReviewScope } from '@flotilla/api';
 import { durationMs } from '@flotilla/base';
 import { type Parsed, boolean, converted, list, mapping, oneOf, optional, refined, text } from '@flotilla/base/schema';
+import type { FileSource } from '../config/file-source.ts';
 import { invalidConfiguration, readConfiguration } from '../config/files.ts';
 import { reviewVersions, webhookSettings } from '../egress/review-webhook.ts';
 import { celExpressionSchema } from '../config/expressions.ts';
@@ -52,8 +53,8 @@ const schema = mapping({
  * Reads an AuthorizationConfiguration file and returns its authorizers in order.
  * @throws OperatingError `INVALID_OPTIONS` if the file is unreadable or invalid.
  */
-export async function readAuthorizers(file: string): Promise<readonly AuthorizerChoice[]> {
-  const { authorizers } = await readConfiguration(file, schema);
+export async function readAuthorizers(file: string, source: FileSource): Promise<readonly AuthorizerChoice[]> {
+  const { authorizers } = await readConfiguration(file, schema, source);
   const choices: AuthorizerChoice[] = [];
   const seen = new Set<string>();
   for (const { type, name, webhook: settings } of authorizers) {
@@ -67,16 +68,22 @@ export async function readAuthorizers(file: string): Promise<readonly Authorizer
         `authorizer ${name}: \`webhook\` is required for the type Webhook, and not allowed for other types`,
       );
     }
-    choices.push(type === 'Webhook' ? { mode: type, webhook: await webhookOf(file, settings) } : { mode: type });
+    choices.push(
+      type === 'Webhook' ? { mode: type, webhook: await webhookOf(file, settings, source) } : { mode: type },
+    );
   }
   return choices;
 }
 
-async function webhookOf(file: string, settings: Parsed<typeof webhook> | undefined): Promise<AccessWebhookSettings> {
+async function webhookOf(
+  file: string,
+  settings: Parsed<typeof webhook> | undefined,
+  source: FileSource,
+): Promise<AccessWebhookSettings> {
   const problems: string[] = [];
   const path = resolve(dirname(file), settings?.connectionInfo.kubeConfigFile ?? '');
   const version = settings?.subjectAccessReviewVersion ?? '';
-  const common = await webhookSettings({ file: path, version, role: 'webhook authorizer' }, problems);
+  const common = await webhookSettings({ file: path, version, role: 'webhook authorizer' }, { source, problems });
   if (!common || !settings) throw invalidConfiguration(file, problems.join('; '));
   return {
     ...common,

@@ -1,5 +1,6 @@
 /** Defines the `--authorization-*` flags and converts them to a list of authorizers. */
 import { type OptionTable, type OptionValues, durationMs, durationProblem } from '@flotilla/base';
+import type { FlagFiles } from '../config/files.ts';
 import { webhookSettings } from '../egress/review-webhook.ts';
 import { readAuthorizers } from './configuration.ts';
 import { type AuthorizerChoice, isModeName, modeNames } from './modes.ts';
@@ -46,8 +47,9 @@ export const authorizationOptionTable = {
 
 type Flags = OptionValues<typeof authorizationOptionTable>;
 
-/** Returns the authorizers that the flags select, in order. Appends every error in the flags to `problems`. */
-export async function authorizerChoices(flags: Flags, problems: string[]): Promise<readonly AuthorizerChoice[]> {
+/** Returns the authorizers that the flags select, in order. Appends every error in the flags to `files.problems`. */
+export async function authorizerChoices(flags: Flags, files: FlagFiles): Promise<readonly AuthorizerChoice[]> {
+  const { source, problems } = files;
   const file = flags['authorization-config'];
   if (file !== undefined) {
     const { default: modes } = authorizationOptionTable['authorization-mode'];
@@ -57,12 +59,12 @@ export async function authorizerChoices(flags: Flags, problems: string[]): Promi
         '--authorization-config can not be specified when --authorization-mode or --authorization-webhook-* flags are defined',
       );
     }
-    return readAuthorizers(file);
+    return readAuthorizers(file, source);
   }
   const modes = flags['authorization-mode'];
   const wrong = modes.filter((mode) => !isModeName(mode)).join(', ');
   if (wrong !== '') problems.push(`--authorization-mode: ${wrong} is not one of ${modeNames.join(', ')}`);
-  const webhook = await accessWebhookSettings(flags, problems);
+  const webhook = await accessWebhookSettings(flags, files);
   return modes.filter(isModeName).flatMap((mode): readonly AuthorizerChoice[] => {
     if (mode !== 'Webhook') return [{ mode }];
     return webhook ? [{ mode, webhook }] : [];
@@ -70,7 +72,8 @@ export async function authorizerChoices(flags: Flags, problems: string[]): Promi
 }
 
 /** Builds the authorization webhook settings from the flags. Returns undefined if no webhook is configured. */
-async function accessWebhookSettings(flags: Flags, problems: string[]): Promise<AccessWebhookSettings | undefined> {
+async function accessWebhookSettings(flags: Flags, files: FlagFiles): Promise<AccessWebhookSettings | undefined> {
+  const { problems } = files;
   const file = flags['authorization-webhook-config-file'];
   const hasWebhookMode = flags['authorization-mode'].includes('Webhook');
   if (hasWebhookMode && file === undefined) {
@@ -81,7 +84,7 @@ async function accessWebhookSettings(flags: Flags, problems: string[]): Promise<
   }
   if (!hasWebhookMode || file === undefined) return undefined;
   const version = flags['authorization-webhook-version'];
-  const common = await webhookSettings({ file, version, role: 'webhook authorizer' }, problems);
+  const common = await webhookSettings({ file, version, role: 'webhook authorizer' }, files);
   return (
     common && {
       ...common,

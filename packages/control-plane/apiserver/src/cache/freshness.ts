@@ -5,7 +5,7 @@ import type { EtcdClient } from '@flotilla/store-client';
 import type { KindCache } from './kind-cache.ts';
 
 /** How long a read waits for the cache to catch up. kube-apiserver uses the same value. */
-const waitMs = 3_000;
+export const catchUpMaxMs = 3_000;
 
 export interface Freshness {
   /**
@@ -31,10 +31,10 @@ export interface Freshness {
  */
 export function createFreshness(freshRevision: () => Promise<number>): Freshness {
   const reached = async (cache: KindCache, revision: number, signal: AbortSignal): Promise<boolean> => {
-    // Wait for the initial load without the `waitMs` timeout, because listing a large collection is slow.
+    // Wait for the initial load without the `catchUpMaxMs` timeout, because listing a large collection is slow.
     if (!(await cache.loaded(signal))) return false;
     if (cache.revision >= revision) return true;
-    return cache.reached(revision, AbortSignal.any([signal, timeoutSignal(waitMs)]));
+    return cache.reached(revision, AbortSignal.any([signal, timeoutSignal(catchUpMaxMs)]));
   };
   const newest = async (cache: KindCache, signal: AbortSignal): Promise<boolean> => {
     return reached(cache, await freshRevision(), signal);

@@ -118,6 +118,7 @@ export class KindCache implements Subscriber, History {
   #loadRevision = 0;
   /** Buffers the changes that arrive while the objects are being listed. Undefined when no load is in progress. */
   #pending: StoreChange[] | undefined;
+  #hasLostChanges = false;
   #loading: Promise<void> | undefined;
   #unsubscribe: (() => void) | undefined;
   readonly #closed = new AbortController();
@@ -151,6 +152,11 @@ export class KindCache implements Subscriber, History {
   /** Whether reads can be answered without waiting. */
   get isReady(): boolean {
     return this.#loadRevision > 0 && !this.#pending;
+  }
+
+  /** True if the cache has missed changes, so that its followers have an outdated state until it is loaded again. */
+  get isReloading(): boolean {
+    return this.#hasLostChanges && !this.isReady;
   }
 
   /** The store revision that the cache's current contents reflect. */
@@ -344,6 +350,7 @@ export class KindCache implements Subscriber, History {
   }
 
   onLost(): void {
+    this.#hasLostChanges = true;
     this.#watchers.end();
     this.#drafts.clear();
     this.#pending = [];

@@ -1,27 +1,31 @@
 /** Reads the files that flags refer to. Configuration files are YAML or JSON, and are validated against a schema. */
-import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { OperatingError, errorMessageOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { type Schema, checkDocument, pathText } from '@flotilla/base/schema';
-import { decodeText } from '@flotilla/base/text-file';
+import type { FileSource } from './file-source.ts';
 
 /**
  * Reads a YAML or JSON configuration file and validates it against a schema.
  * @throws OperatingError `INVALID_OPTIONS`, with the path and all validation errors, if the file is unreadable or
  *   invalid.
  */
-export async function readConfiguration<T>(path: string, schema: Schema<T>): Promise<T> {
-  if (!existsSync(path))
-    throw invalidConfiguration(
-      path,
-      `there is no file ${resolve(path)}: create it, or remove the flag that refers to it`,
-    );
-  const { checkConfig, readConfig } = await import('@flotilla/base/config-file');
-  const config = readConfig({ file: path, code: 'INVALID_OPTIONS' });
+export async function readConfiguration<T>(path: string, schema: Schema<T>, source: FileSource): Promise<T> {
+  const { checkConfig, parseConfig } = await import('@flotilla/base/config-file');
+  const config = parseConfig(readOrExplain(path, source), { file: path, code: 'INVALID_OPTIONS' });
   const { value, problems } = checkConfig(config, schema);
   config.refuse(problems);
   return value;
+}
+
+function readOrExplain(path: string, source: FileSource): string {
+  try {
+    return source.readText(path);
+  } catch (cause) {
+    if (errorCodeOf(cause) !== 'ENOENT')
+      throw new OperatingError('INVALID_OPTIONS', `cannot read ${path}: ${errorMessageOf(cause)}`, { cause });
+    const remedy = 'create it, or remove the flag that refers to it';
+    throw invalidConfiguration(path, `there is no file ${resolve(path)}: ${remedy}`);
+  }
 }
 
 /**
@@ -39,23 +43,25 @@ export function invalidConfiguration(path: string, message: string): OperatingEr
 }
 
 export interface FlagFiles {
+  readonly source: FileSource;
   readonly problems: string[];
   /**
    * Reads the file that a flag names. Returns undefined if the flag is unset, or if the file cannot be read, in which
    * case the error is added to `problems`.
    */
-  read(flag: string, path: string | undefined): Promise<string | undefined>;
+  read(flag: string, path: string | undefined): string | undefined;
 }
 
 /** Reads the files that flags name, as text. Errors are collected, so that all can be reported at once. */
-export function flagFiles(): FlagFiles {
+export function flagFiles(source: FileSource): FlagFiles {
   const problems: string[] = [];
   return {
+    source,
     problems,
-    async read(flag, path) {
+    read(flag, path) {
       if (path === undefined) return undefined;
       try {
-        return decodeText(await readFile(path), path);
+        return source.readText(path);
       } catch (error) {
         problems.push(`--${flag}: ${errorMessageOf(error)}`);
         return undefined;

@@ -2,9 +2,9 @@
  * Reads the EgressSelectorConfiguration of `--egress-selector-config-file`, which determines how the API server
  * connects to the cluster network.
  */
-import { readFile } from 'node:fs/promises';
 import { type OperatingError, errorMessageOf } from '@flotilla/base';
 import { list, mapping, oneOf, optional, text } from '@flotilla/base/schema';
+import type { FileSource } from '../config/file-source.ts';
 import { invalidConfiguration, readConfiguration } from '../config/files.ts';
 import { type ClusterDial, type ProxyAddress, dialDirect, dialThrough } from './dial.ts';
 
@@ -46,9 +46,9 @@ const schema = mapping({
  * CONNECT proxy.
  * @throws OperatingError `INVALID_OPTIONS` if the file is unreadable or invalid.
  */
-export async function readEgress(path: string): Promise<ClusterDial> {
+export async function readEgress(path: string, source: FileSource): Promise<ClusterDial> {
   const invalid = (message: string): OperatingError => invalidConfiguration(path, message);
-  const { egressSelections } = await readConfiguration(path, schema);
+  const { egressSelections } = await readConfiguration(path, schema, source);
   const connection = egressSelections[0]?.connection;
   if (!connection || connection.proxyProtocol === 'Direct') return dialDirect;
   const { uds, tcp } = connection.transport;
@@ -57,18 +57,18 @@ export async function readEgress(path: string): Promise<ClusterDial> {
   }
   if (uds) return dialThrough({ socketPath: uds.udsName });
   try {
-    return dialThrough(await tcpProxy(tcp?.url ?? '', tcp?.tlsConfig));
+    return dialThrough(tcpProxy(tcp?.url ?? '', tcp?.tlsConfig, source));
   } catch (error) {
     throw invalid(errorMessageOf(error));
   }
 }
 
-async function tcpProxy(address: string, files: TlsFiles | undefined): Promise<ProxyAddress> {
+function tcpProxy(address: string, files: TlsFiles | undefined, source: FileSource): ProxyAddress {
   const url = new URL(address);
   const secure = url.protocol === 'https:';
-  const read = (path: string | undefined): Promise<string | undefined> =>
-    path === undefined || path === '' ? Promise.resolve(undefined) : readFile(path, 'utf8');
-  const [ca, cert, key] = await Promise.all([read(files?.caBundle), read(files?.clientCert), read(files?.clientKey)]);
+  const [ca, cert, key] = [files?.caBundle, files?.clientCert, files?.clientKey].map((path) =>
+    path ? source.readText(path) : undefined,
+  );
   if (!secure && files) throw new Error('tlsConfig is for a URL that begins with https://');
   return {
     host: url.hostname.replace(/^\[|\]$/g, ''),

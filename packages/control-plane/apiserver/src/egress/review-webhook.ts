@@ -3,14 +3,15 @@
  * kubeconfig file. Temporary failures are retried.
  */
 import { type Clock, type Randomness, errorCodeOf, createBackoff, errorMessageOf, sleep } from '@flotilla/base';
-import { type KubeconfigOptions, loadKubeconfig } from '@flotilla/base/kubeconfig';
+import { type WebhookKubeconfig, loadWebhookKubeconfig } from '@flotilla/base/kubeconfig';
+import type { FlagFiles } from '../config/files.ts';
 import { askJson } from './ask-json.ts';
 
 export const reviewVersions = ['v1', 'v1beta1'] as const;
 export type ReviewVersion = (typeof reviewVersions)[number];
 
 export interface ReviewWebhookSettings {
-  readonly server: KubeconfigOptions;
+  readonly server: WebhookKubeconfig;
   /** The API version of the reviews that are sent to the webhook. */
   readonly version: ReviewVersion;
   /** Timeout of each request to the webhook. Default: 30 s. */
@@ -47,7 +48,7 @@ export function reviewWebhook(
       method: 'POST',
       url: new URL(server.server),
       body: { kind, apiVersion, metadata: {}, spec, status: {} },
-      ...(server.tls && { tls: server.tls }),
+      tls: server.tls,
       ...(server.token !== undefined && { headers: { authorization: `Bearer ${server.token}` } }),
       timeoutMs,
     });
@@ -89,7 +90,7 @@ export interface WebhookFlags {
  */
 export async function webhookSettings(
   { file, version, role }: WebhookFlags,
-  problems: string[],
+  { source, problems }: Pick<FlagFiles, 'source' | 'problems'>,
 ): Promise<ReviewWebhookSettings | undefined> {
   if (!isVersion(version)) {
     const known = reviewVersions.map((one) => JSON.stringify(one)).join(', ');
@@ -97,7 +98,7 @@ export async function webhookSettings(
     return undefined;
   }
   try {
-    const server = await loadKubeconfig(file);
+    const server = await loadWebhookKubeconfig(file, source.readText);
     if (!URL.canParse(server.server)) throw new Error(`kubeconfig ${file}: its server must be a URL`);
     return { server, version };
   } catch (error) {

@@ -3,6 +3,7 @@
  * in the store and the providers that encrypt them.
  */
 import { type Schema, list, mapping, optional, text } from '@flotilla/base/schema';
+import type { FileSource } from '../config/file-source.ts';
 import { invalidConfiguration, readConfiguration } from '../config/files.ts';
 import { type NamedSecret, type Provider, aesCbc, aesGcm, identity, createSecretboxProvider } from './providers.ts';
 
@@ -71,8 +72,8 @@ const schema = mapping({
  * Reads and validates an EncryptionConfiguration file.
  * @throws OperatingError `INVALID_OPTIONS` if the file is unreadable or invalid.
  */
-export async function readEncryption(path: string): Promise<EncryptionRules> {
-  const { resources } = await readConfiguration(path, schema);
+export async function readEncryption(path: string, source: FileSource): Promise<EncryptionRules> {
+  const { resources } = await readConfiguration(path, schema, source);
   const named = resources.flatMap(({ resources: names }) => names);
   for (const [index, name] of named.entries()) {
     const earlier = named.slice(0, index).find((one) => standsFor(one, name));

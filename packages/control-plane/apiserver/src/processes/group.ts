@@ -5,7 +5,9 @@
 import type { Socket } from 'node:net';
 import type { StatusReport } from '@flotilla/api';
 import type { Metric } from '@flotilla/base/metrics';
-import type { AuditLog } from '../audit/log-file.ts';
+import type { AuditLog, AuditLogOwner } from '../audit/log-file.ts';
+import type { ManifestFiles, Reading } from '../config/file-source.ts';
+import type { Marks } from './shared-marks.ts';
 
 /** Offers a connection to another process, and resolves to true if that has taken it. */
 export type HandOver = (
@@ -19,23 +21,29 @@ export interface ProcessGroup {
   size(): number;
   /** Returns the metrics of all processes. */
   metrics(): Promise<readonly Metric[]>;
+  readonly marks: Marks;
   /** Present in the primary, which learns from this call that it is not idle. */
   readonly onRequest?: () => void;
   /** Present in the primary. */
   readonly handOver?: HandOver;
+  /** Present in the primary. Sends the current static admission manifests to the workers. */
+  readonly shareManifests?: () => void;
+  /** Present in the primary. Resolves when no worker writes to a rotated audit log any more. */
+  readonly awaitAuditWriters?: () => Promise<void>;
   /** Present in a worker. */
   readonly primary?: {
     /** The `host:port` of the primary. */
     readonly address: string;
-    /** The primary writes the lines, so that only one process rotates the file. */
-    readonly auditLog: AuditLog;
+    readonly auditLog: AuditLogOwner;
   };
 }
 
 /** The services that a running process offers to the others. */
 export interface GroupMember {
   metrics(): Promise<readonly Metric[]>;
-  writeAuditLine(line: string): void;
+  readonly auditLog: AuditLog | undefined;
+  /** Returns the files of each plugin's static admission manifests. */
+  manifests(): readonly ManifestFiles[];
   countConnections(): number;
   /** Makes clients open new connections for their further requests. No request is interrupted. */
   shedConnections(protocols: 'http1' | 'all'): void;
@@ -43,12 +51,16 @@ export interface GroupMember {
 
 export type PrimaryFunctions = {
   readonly metrics: () => Promise<readonly Metric[]>;
-  readonly audit: (lines: string) => void;
+  readonly reading: () => { readonly reading: Reading; readonly number: number };
+  readonly writeAuditBatch: (lines: string) => Promise<void> | undefined;
+  readonly rotateAuditLog: () => Promise<void> | undefined;
   readonly checkCluster: () => Promise<StatusReport> | undefined;
 };
 
 export type WorkerFunctions = {
   readonly metrics: () => Promise<readonly Metric[]>;
+  readonly adoptManifests: (all: readonly ManifestFiles[]) => Promise<void>;
+  readonly flushAuditLog: () => Promise<void> | undefined;
   readonly resize: (size: number) => void;
   readonly shedConnections: GroupMember['shedConnections'];
   readonly report: () => { readonly load: number; readonly connections: number };

@@ -9,6 +9,7 @@ import type { ProcessCalls, SupervisedProcess } from '@flotilla/base/daemon';
 import type { Metric } from '@flotilla/base/metrics';
 import type { GroupMember, HandOver, ProcessGroup, WorkerFunctions } from './group.ts';
 import { type Capacity, createScaling, loadPeriodMs } from './scaling.ts';
+import { SharedMarks } from './shared-marks.ts';
 
 export interface WorkerProcess extends Pick<SupervisedProcess, 'acceptor' | 'state' | 'ready' | 'close'> {
   readonly call: ProcessCalls<WorkerFunctions>['call'];
@@ -46,6 +47,7 @@ const pauseAfterFailureMs = 60_000;
 const stopGraceMs = 1_500;
 
 export class Primary implements ProcessGroup {
+  readonly marks = new SharedMarks();
   readonly #options: PrimaryOptions;
   readonly #scaling = createScaling();
   readonly #workers = new Set<Worker>();
@@ -97,6 +99,15 @@ export class Primary implements ProcessGroup {
     return worker.process.acceptor.accept(socket, details).finally(() => worker.unconfirmed--);
   };
 
+  readonly shareManifests = (): void => {
+    const all = this.#own?.manifests() ?? [];
+    if (all.length > 0) for (const { process } of this.#ready()) markHandled(process.call('adoptManifests', all));
+  };
+
+  readonly awaitAuditWriters = async (): Promise<void> => {
+    await Promise.all(this.#ready().map(({ process }) => this.#answerOf(process.call('flushAuditLog', undefined))));
+  };
+
   async metrics(): Promise<readonly Metric[]> {
     const ofWorkers = this.#ready().map(async ({ number, process }) => {
       const metrics = (await this.#answerOf(process.call('metrics', undefined))) ?? [];
@@ -142,6 +153,7 @@ export class Primary implements ProcessGroup {
     for (const worker of this.#workers) {
       if (worker.process.state === 'starting' || worker.process.state === 'ready') continue;
       this.#workers.delete(worker);
+      if (worker.process.state === 'ended') this.#reportLastBatch(worker);
       if (worker.process.state === 'failed') this.#pauseStarts('a worker has failed to start');
     }
     const loads = [measureLoad(), ...(await Promise.all(this.#ready().map((worker) => this.#visit(worker)))).flat()];
@@ -165,6 +177,7 @@ export class Primary implements ProcessGroup {
     worker.missedChecks = report ? 0 : worker.missedChecks + 1;
     if (worker.missedChecks >= maxMissedChecks) {
       this.#options.logger.warn('a worker does not answer; ending it', { worker: worker.number });
+      this.#reportLastBatch(worker);
       await process.close(stopGraceMs);
       return [];
     }
@@ -172,6 +185,11 @@ export class Primary implements ProcessGroup {
     if (report?.connections !== 0 || unconfirmed > 0) markHandled(process.call('shedConnections', 'all'));
     else await process.close(stopGraceMs);
     return [];
+  }
+
+  /** The number of events that die with a worker is unknown, so they count as one. */
+  #reportLastBatch({ number }: Worker): void {
+    this.#own?.auditLog?.reportLoss(1, `worker ${number} has ended, perhaps before it had written its last batch`);
   }
 
   #add(): Worker {
@@ -184,6 +202,7 @@ export class Primary implements ProcessGroup {
     logger.info('starting a worker', { worker: number });
     const share = (): void => {
       this.#announceSize();
+      this.shareManifests();
       // An HTTP/1.1 client has a pool of connections, of which the new worker should get its part.
       this.#own?.shedConnections('http1');
       for (const { process } of this.#ready()) markHandled(process.call('shedConnections', 'http1'));

@@ -30,6 +30,7 @@ import { type Version, answeredVersion, parseVersion, storedVersion } from '../c
 import type { WatchOutput } from '../cache/watcher.ts';
 import { type Holder, definitionLife, namespaceLife } from './life-guard.ts';
 import { cachedResource } from '../cache/cached-resource.ts';
+import type { Revocations } from '../cache/revocations.ts';
 import type { Freshness } from '../cache/freshness.ts';
 import { type ListResult, listObjects } from './list.ts';
 import { type ListOptions, type WatchOptions, parseResourceVersion } from './read-options.ts';
@@ -53,6 +54,7 @@ import {
 export interface RegistryOptions extends Omit<WriteSources, 'lives' | 'cacheOf' | 'clusterReaders'> {
   readonly kinds: LiveKinds;
   readonly freshness: Freshness;
+  readonly revocations: Revocations;
   readonly standing: StandingWatches;
   readonly caches: KindCaches;
   readonly authorizer: Authorizer;
@@ -116,7 +118,7 @@ const definitionsPlace = { group: 'apiextensions.k8s.io', version: 'v1', resourc
 export function createRegistry(options: RegistryOptions): Registry {
   const { kinds, client, clock, randomness, freshness, admission } = options;
   const cacheOf = ({ kind }: Pick<Target, 'kind'>): KindCache => options.caches.of(kind.resource);
-  const readers = clusterReaders(cacheOf, freshness);
+  const readers = clusterReaders(cacheOf, options);
   const sources: WriteSources = {
     ...options,
     lives: (target) => requiredLives(options, target),
@@ -248,7 +250,7 @@ function objectRemover(
         });
       },
     });
-    readers.wrote(resource, removed.revision);
+    readers.wrote({ target, change: 'delete', subresource: '', revision: removed.revision });
     return removed;
   };
 

@@ -125,7 +125,7 @@ async function written(
       return admitted(sources, { target, operation, subresource, lives }, rules, stored, context);
     },
   });
-  sources.clusterReaders.wrote(target.kind.resource, revision);
+  sources.clusterReaders.wrote({ target, change: isNew ? 'create' : 'update', subresource, revision });
   return { object, json, isNew };
 }
 

@@ -65,16 +65,16 @@ export async function accessOptions(
   flags: OptionValues<typeof accessOptionTable>,
   files: FlagFiles,
 ): Promise<AccessOptions> {
-  const tokens = await files.read('token-auth-file', flags['token-auth-file']);
-  const serviceAccounts = await serviceAccountSettings(flags, files);
+  const tokens = files.read('token-auth-file', flags['token-auth-file']);
+  const serviceAccounts = serviceAccountSettings(flags, files);
   const { oidc, anonymous } = await providersOf(flags, files);
   if (oidc.some(({ issuer }) => serviceAccounts?.issuers.includes(issuer) === true)) {
     files.problems.push('--oidc-issuer-url: must differ from every --service-account-issuer');
   }
   const directory = flags['server-keys-dir'];
   return {
-    clientCa: await files.read('client-ca-file', flags['client-ca-file']),
-    frontProxy: await frontProxySettings(flags, files),
+    clientCa: files.read('client-ca-file', flags['client-ca-file']),
+    frontProxy: frontProxySettings(flags, files),
     tokenFile: tokens === undefined ? undefined : { path: flags['token-auth-file'] ?? '', text: tokens },
     bootstrapTokens: flags['enable-bootstrap-token-auth'],
     serverKeys: directory === undefined ? undefined : { directory, names: flags['server-keys'] },
@@ -82,10 +82,10 @@ export async function accessOptions(
     nodeRevocations: flags['enforce-node-revocations'],
     serviceAccounts,
     oidc,
-    tokenWebhook: await tokenWebhookSettings(flags, files.problems),
+    tokenWebhook: await tokenWebhookSettings(flags, files),
     anonymousAuth: anonymous?.enabled ?? flags['anonymous-auth'],
     anonymousPaths: anonymous?.paths,
-    authorizers: await authorizerChoices(flags, files.problems),
+    authorizers: await authorizerChoices(flags, files),
     ...(flags['api-audiences'].length > 0 && { apiAudiences: flags['api-audiences'] }),
   };
 }
@@ -94,12 +94,12 @@ async function providersOf(
   flags: OptionValues<typeof accessOptionTable>,
   files: FlagFiles,
 ): Promise<AuthenticationFile> {
-  const byFlags = await oidcSettings(flags, files);
+  const byFlags = oidcSettings(flags, files);
   const file = flags['authentication-config'];
   if (file === undefined) return { oidc: byFlags ? [byFlags] : [], anonymous: undefined };
   if (byFlags) files.problems.push('authentication-config file and oidc-* flags are mutually exclusive');
   const { readAuthentication } = await import('../authentication/oidc/configuration.ts');
-  const read = await readAuthentication(file);
+  const read = await readAuthentication(file, files.source);
   if (read.anonymous && !flags['anonymous-auth']) {
     files.problems.push(
       '--anonymous-auth flag cannot be set when anonymous field is configured in authentication configuration file',
@@ -112,14 +112,14 @@ async function providersOf(
  * Builds the front proxy settings from the `--requestheader-*` flags. Returns undefined if no front proxy is
  * configured.
  */
-async function frontProxySettings(
+function frontProxySettings(
   flags: OptionValues<typeof frontProxyOptionTable>,
   files: FlagFiles,
-): Promise<FrontProxySettings | undefined> {
+): FrontProxySettings | undefined {
   for (const flag of Object.keys(frontProxyOptionTable) as (keyof typeof frontProxyOptionTable)[]) {
     const value = flags[flag];
     if (Array.isArray(value) && value.includes('')) files.problems.push(`empty value in ${JSON.stringify(flag)}`);
   }
-  const ca = await files.read('requestheader-client-ca-file', flags['requestheader-client-ca-file']);
+  const ca = files.read('requestheader-client-ca-file', flags['requestheader-client-ca-file']);
   return ca === undefined ? undefined : { ca, ...frontProxyNames(flags) };
 }

@@ -4,6 +4,7 @@ import { type FrontProxies, type FrontProxySettings, frontProxies } from '@floti
 import type { KindCaches } from '../cache/kind-caches.ts';
 import type { Answer, Exchange } from '../http/exchange.ts';
 import type { Freshness } from '../cache/freshness.ts';
+import type { Revocations } from '../cache/revocations.ts';
 import { type Authenticator, createAuthenticator, forThisServer } from '../authentication/authenticator.ts';
 import { bootstrapTokens } from '../authentication/bootstrap-tokens.ts';
 import { type NodeKeyGuard, nodeIdentities, nodeRevocations } from '../authentication/node-identities.ts';
@@ -65,6 +66,7 @@ export interface AccessOptions {
 export interface AccessDependencies {
   readonly caches: KindCaches;
   readonly freshness: Freshness;
+  readonly revocations: Revocations;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger;
@@ -102,7 +104,7 @@ export interface Access {
  */
 export function createAccess(options: AccessOptions, dependencies: AccessDependencies): Access {
   const { tokenFile, serviceAccounts: settings, anonymousAuth = true } = options;
-  const { caches, freshness, clock, randomness, logger, address } = dependencies;
+  const { caches, freshness, revocations, clock, randomness, logger, address } = dependencies;
   const objects = knownObjects(caches, freshness);
   const accounts = settings && { settings, keys: readAccountKeys(settings) };
   const audiences = options.apiAudiences ?? settings?.issuers ?? [];
@@ -145,6 +147,7 @@ export function createAccess(options: AccessOptions, dependencies: AccessDepende
       anonymousAuth,
       anonymousPaths: options.anonymousPaths,
       nodeKeys,
+      revocations,
       clock,
       logger,
     }),
@@ -153,6 +156,7 @@ export function createAccess(options: AccessOptions, dependencies: AccessDepende
     authorizer: createAuthorizer({
       modes: identities ? [nodeIdentityMode(identities.isBound), ...modes] : modes,
       objects,
+      revocations,
       ready,
     }),
     accounts,

@@ -78,8 +78,12 @@ export function startControllers(core: Core, options: ApiServerOptions): void {
   tasks.run('encryption of deployed Secrets', (signal) =>
     core.deployedSecrets.run({ client, address: advertised?.address, clock, logger }, signal),
   );
-  for (const manifests of options.pluginSettings?.staticManifests ?? [])
-    tasks.run(`static manifests of ${manifests.plugin}`, (signal) => followStaticManifests(manifests, core, signal));
+  // Only the primary reads the manifests, and it sends them to its workers.
+  const following = { clock, logger, onChange: () => options.processes?.shareManifests?.() };
+  for (const manifests of (!options.processes?.primary && options.pluginSettings?.staticManifests) || [])
+    tasks.run(`static manifests of ${manifests.plugin}`, (signal) =>
+      followStaticManifests(manifests, following, signal),
+    );
   if (intervalMs > 0) tasks.run('compactor', (signal) => runCompactor({ client, clock, logger, intervalMs }, signal));
   if (legacyUses) tasks.run('legacy token tracking', () => legacyUses.run(common));
   if (advertised && range && !options.processes?.primary) {

@@ -33,6 +33,7 @@ import { type AggregatedApis, createAggregatedApis } from '../aggregation/aggreg
 import type { Authorizer } from '../authorization/authorizer.ts';
 import { type Freshness, createFreshRevision, createFreshness } from '../cache/freshness.ts';
 import { type KindCaches, createKindCaches } from '../cache/kind-caches.ts';
+import { type Revocations, trackRevocations } from '../cache/revocations.ts';
 import { createStoreWatch } from '../cache/store-watch.ts';
 import { versionToObject } from '../cache/version.ts';
 import { type CustomResources, serveCustomResources } from '../custom/custom-resources.ts';
@@ -44,6 +45,7 @@ import { encryptingClient } from '../encryption/encrypting-client.ts';
 import { ElectionMonitor } from '../elections/election-monitor.ts';
 import { ClientMemory } from '../request/client-memory.ts';
 import { type FlowControl, createFlowControl } from '../flow-control/flow-control.ts';
+import { SharedMarks } from '../processes/shared-marks.ts';
 import { type Behavior, plainBehavior } from '../registry/behavior.ts';
 import { sharedLeases } from '../registry/event-leases.ts';
 import { type Registry, createRegistry } from '../registry/registry.ts';
@@ -79,6 +81,7 @@ interface Storage {
   readonly storeWatch: ReturnType<typeof createStoreWatch>;
   readonly caches: KindCaches;
   readonly freshness: Freshness;
+  readonly revocations: Revocations;
 }
 
 interface Resources {
@@ -243,15 +246,17 @@ function openStorage(options: ApiServerOptions, { kinds, clock, memory, randomne
     storeWatch,
     caches,
     freshness: createFreshness(createFreshRevision(client)),
+    revocations: trackRevocations({ marks: options.processes?.marks ?? new SharedMarks(), storeWatch, caches }),
   };
 }
 
 function createResources(
   { serviceNodePortRange: nodePortRange = '30000-32767', admissionPlugins }: ApiServerOptions,
-  { kinds, serviceRanges, client, storeWatch, caches, freshness, clock, randomness, logger }: Settings & Storage,
+  parts: Settings & Storage,
   admission: Admission,
   authorizer: Authorizer,
 ): Resources {
+  const { kinds, serviceRanges, client, storeWatch, caches, freshness, revocations, clock, randomness, logger } = parts;
   const servicesOnNodes = (): readonly Service[] => {
     if (admissionPlugins?.enabled.includes(serviceIsolation.name) !== true) return [];
     const all = caches
@@ -281,6 +286,7 @@ function createResources(
     client,
     caches,
     freshness,
+    revocations,
     standing,
     admission,
     authorizer,
@@ -295,8 +301,8 @@ const conversionTimeoutSeconds = 30;
 
 /** Starts the controllers for aggregated APIs and custom resources. */
 function startExtensions(options: ApiServerOptions, parts: Omit<Core, keyof Extensions | 'close'>): Extensions {
-  const { kinds, registry, storeWatch, caches, freshness, dial, tasks, clock, randomness, logger, metrics } = parts;
-  const reader = clusterReaders(({ kind }) => caches.of(kind.resource), freshness).open(tasks.signal);
+  const { kinds, registry, storeWatch, caches, dial, tasks, clock, randomness, logger, metrics } = parts;
+  const reader = clusterReaders(({ kind }) => caches.of(kind.resource), parts).open(tasks.signal);
   const context = systemContext(tasks.signal);
   const certificate = options.proxyCertificate ?? { cert: undefined, key: undefined };
   const network = { dial, reader, certificate, frontProxy: options.frontProxy };

@@ -5,7 +5,9 @@ import { readPluginSettings } from '../admission/plugins/configuration.ts';
 import { readAuditPolicy } from '../audit/policy.ts';
 import { accessOptionTable, accessOptions } from './access-flags.ts';
 import { readEgress } from '../egress/configuration.ts';
+import { type FileSource, diskFiles } from '../config/file-source.ts';
 import { flagFiles } from '../config/files.ts';
+import { processesMax } from '../processes/shared-marks.ts';
 import { defaultAddressTypes } from '../subresources/kubelet-access.ts';
 import type { ApiServerOptions } from './options.ts';
 
@@ -190,7 +192,7 @@ export const apiServerOptionTable = {
   processes: {
     kind: 'integer',
     min: 1,
-    max: 64,
+    max: processesMax,
     help: 'The number of processes that serve connections. Default: one, and under load up to one for every two cores, at most 8',
   },
 } as const satisfies OptionTable;
@@ -210,16 +212,19 @@ function defaultBindAddress(advertised: string | undefined): string {
  * Converts flags to options, reading the files that they refer to.
  * @throws OperatingError `INVALID_OPTIONS`, listing every missing flag and unreadable file.
  */
-export async function apiServerOptions(flags: ApiServerFlags): Promise<ApiServerOptions> {
-  const files = flagFiles();
+export async function apiServerOptions(
+  flags: ApiServerFlags,
+  source: FileSource = diskFiles,
+): Promise<ApiServerOptions> {
+  const files = flagFiles(source);
   const { problems } = files;
-  const read = async (name: keyof ApiServerFlags): Promise<string | undefined> => {
+  const read = (name: keyof ApiServerFlags): string | undefined => {
     const path = flags[name];
-    return typeof path === 'string' ? await files.read(name, path) : undefined;
+    return typeof path === 'string' ? files.read(name, path) : undefined;
   };
-  const required = async (name: 'tls-cert-file' | 'tls-private-key-file'): Promise<string> => {
+  const required = (name: 'tls-cert-file' | 'tls-private-key-file'): string => {
     if (flags[name] === undefined) problems.push(`--${name} is required: the API server speaks TLS only`);
-    return (await read(name)) ?? '';
+    return read(name) ?? '';
   };
   if (!flags['allow-privileged'])
     problems.push('--allow-privileged=false is not supported: enforce the Pod Security level baseline instead');
@@ -227,9 +232,9 @@ export async function apiServerOptions(flags: ApiServerFlags): Promise<ApiServer
   const egressFile = flags['egress-selector-config-file'];
   const encryptionFile = flags['encryption-provider-config'];
   const pluginsFile = flags['admission-control-config-file'];
-  const etcdCa = await read('etcd-cafile');
-  const etcdCert = await read('etcd-certfile');
-  const etcdKey = await read('etcd-keyfile');
+  const etcdCa = read('etcd-cafile');
+  const etcdCert = read('etcd-certfile');
+  const etcdKey = read('etcd-keyfile');
   const options: ApiServerOptions = {
     etcdServers: flags['etcd-servers'],
     etcdPrefersFirst: flags['etcd-prefer-first'],
@@ -245,25 +250,25 @@ export async function apiServerOptions(flags: ApiServerFlags): Promise<ApiServer
     compactionIntervalMs: flags['etcd-compaction-interval'] * 1_000,
     bindAddress: flags['bind-address'] ?? defaultBindAddress(address),
     securePort: flags['secure-port'],
-    tlsCert: await required('tls-cert-file'),
-    tlsKey: await required('tls-private-key-file'),
+    tlsCert: required('tls-cert-file'),
+    tlsKey: required('tls-private-key-file'),
     ...(await accessOptions(flags, files)),
     kubeletTls: {
-      cert: await read('kubelet-client-certificate'),
-      key: await read('kubelet-client-key'),
-      ca: await read('kubelet-certificate-authority'),
+      cert: read('kubelet-client-certificate'),
+      key: read('kubelet-client-key'),
+      ca: read('kubelet-certificate-authority'),
     },
     kubeletAddressTypes: flags['kubelet-preferred-address-types'],
-    proxyCertificate: { cert: await read('proxy-client-cert-file'), key: await read('proxy-client-key-file') },
+    proxyCertificate: { cert: read('proxy-client-cert-file'), key: read('proxy-client-key-file') },
     ...(address !== undefined && { advertised: { address, port: flags['advertise-port'] ?? flags['secure-port'] } }),
-    ...(egressFile !== undefined && { dialCluster: await readEgress(egressFile) }),
+    ...(egressFile !== undefined && { dialCluster: await readEgress(egressFile, source) }),
     serviceClusterIpRange: flags['service-cluster-ip-range'],
     serviceNodePortRange: flags['service-node-port-range'],
     admissionPlugins: {
       enabled: flags['enable-admission-plugins'],
       disabled: flags['disable-admission-plugins'],
     },
-    ...(pluginsFile !== undefined && { pluginSettings: await readPluginSettings(pluginsFile) }),
+    ...(pluginsFile !== undefined && { pluginSettings: await readPluginSettings(pluginsFile, source) }),
     tolerations: {
       notReadySeconds: flags['default-not-ready-toleration-seconds'],
       unreachableSeconds: flags['default-unreachable-toleration-seconds'],
@@ -280,7 +285,7 @@ export async function apiServerOptions(flags: ApiServerFlags): Promise<ApiServer
     const path = flags['audit-log-path'];
     if (path === undefined) problems.push('--audit-policy-file needs --audit-log-path');
     return {
-      policy: await readAuditPolicy(policyFile),
+      policy: await readAuditPolicy(policyFile, source),
       log: {
         path: path ?? '-',
         maxSizeBytes: flags['audit-log-maxsize'] * 1024 * 1024,
@@ -297,6 +302,6 @@ export async function apiServerOptions(flags: ApiServerFlags): Promise<ApiServer
    */
   async function encryptionOf(path: string): Promise<ApiServerOptions['encryption']> {
     const { readEncryption } = await import('../encryption/configuration.ts');
-    return readEncryption(path);
+    return readEncryption(path, source);
   }
 }

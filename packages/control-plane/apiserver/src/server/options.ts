@@ -8,7 +8,7 @@ import type { PluginChoice } from '../admission/plugins/order.ts';
 import type { TolerationDefaults } from '../admission/plugins/default-toleration-seconds.ts';
 import type { AdvertisedAddress } from '../bootstrap/kubernetes-service.ts';
 import type { ProxyCertificate } from '../aggregation/server-access.ts';
-import type { AuditLogOptions } from '../audit/log-file.ts';
+import type { AuditLogOptions } from '../audit/rotation.ts';
 import type { AuditPolicy } from '../audit/policy.ts';
 import type { AccessOptions } from './access.ts';
 import type { ClusterDial } from '../egress/dial.ts';

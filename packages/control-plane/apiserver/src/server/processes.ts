@@ -2,14 +2,17 @@
 import { statSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import type { StatusReport } from '@flotilla/api';
-import { type Logger, endAfter, endAll, markHandled, silentLogger, systemRandomness } from '@flotilla/base';
+import { type Logger, endAfter, endAll, silentLogger, systemRandomness } from '@flotilla/base';
 import {
   type DaemonContext,
   createProcessCalls,
   daemonArguments,
+  sharedFileDescriptor,
   sizedEnvironment,
   startSupervisedProcess,
 } from '@flotilla/base/daemon';
+import { type FileSource, type Reading, replayFiles } from '../config/file-source.ts';
+import { SharedMarks } from '../processes/shared-marks.ts';
 import type { ApiServerOptions } from './options.ts';
 import { type RunningApiServer, startApiServer } from './start.ts';
 import { type PrimaryFunctions, type WorkerFunctions, createLoadMeter } from '../processes/group.ts';
@@ -19,30 +22,22 @@ export interface WorkerPlan {
   /** The script that runs `apiserver`. */
   readonly command: string;
   readonly flags: object;
-  /** Throws if a worker would not get the program and the configuration that this process has read. */
-  readonly assertUnchanged: () => void;
+  /** The configuration that this process has read, which is the only one that a worker gets. */
+  readonly reading: Reading;
+  /** Throws if a worker would not run the same program as this process. */
+  readonly assertSameProgram: () => void;
   readonly fixedSize: number | undefined;
 }
 
-/**
- * Returns a function that throws if one of these files has changed since this call. Paths of no file are ignored.
- *
- * A worker reads its program and its configuration anew. After an upgrade or an edit, it could write what the primary
- * can't read, such as a Secret with a new key.
- */
-export function rememberFiles(paths: readonly string[]): () => void {
-  const stampOf = (path: string): string => {
-    try {
-      const stats = statSync(path);
-      return stats.isFile() ? `${stats.ino} ${stats.ctimeMs}` : '';
-    } catch {
-      return '';
-    }
+/** Returns a function that throws if an upgrade has replaced the program since this call. */
+export function rememberProgram(bundle: string): () => void {
+  const readStamp = (): string => {
+    const stats = statSync(bundle, { throwIfNoEntry: false });
+    return `${stats?.ino} ${stats?.ctimeMs}`;
   };
-  const stamps = new Map(paths.map((path) => [path, stampOf(path)]));
+  const stamp = readStamp();
   return () => {
-    for (const [path, stamp] of stamps)
-      if (stampOf(path) !== stamp) throw new Error(`${path} has changed since the API server's start: restart it`);
+    if (readStamp() !== stamp) throw new Error(`${bundle} has changed since the API server's start: restart it`);
   };
 }
 
@@ -53,14 +48,20 @@ export async function startPrimary(
 ): Promise<RunningApiServer> {
   const logger = options.logger ?? silentLogger;
   const stopping = new AbortController();
-  const own: PrimaryFunctions = {
-    metrics: () => primary.metrics(),
-    audit: (lines) => server.member.writeAuditLine(lines),
-    checkCluster: () => options.checkCluster?.(stopping.signal),
+  const startWorker = (number: number): WorkerProcess => {
+    const own: PrimaryFunctions = {
+      reading: () => ({ reading: plan.reading, number }),
+      metrics: () => primary.metrics(),
+      writeAuditBatch: (lines) => server.member.auditLog?.writeBatch(lines),
+      rotateAuditLog: () => server.member.auditLog?.rotate(),
+      checkCluster: () => options.checkCluster?.(stopping.signal),
+    };
+    plan.assertSameProgram();
+    return spawnWorker(plan, { number, address: server.address, own, marks: primary.marks.create(), logger }, context);
   };
   const primary: Primary = new Primary({
     fixedSize: plan.fixedSize,
-    startWorker: (number) => spawnWorker(plan, { number, address: server.address, own, logger }, context),
+    startWorker,
     measureLoad: createLoadMeter(),
     capacity: () => ({
       cores: availableParallelism(),
@@ -71,23 +72,39 @@ export async function startPrimary(
     logger,
   });
   const server: RunningApiServer = await startApiServer({ ...options, processes: primary });
-  // The workers stop first, because the primary writes their audit events.
-  const steps = [() => stopping.abort(), () => primary.close(), () => server.close()];
+  // The workers stop first, because they may need the primary for their last audit events.
+  const steps = [() => stopping.abort(), () => primary.close(), () => server.close(), () => primary.marks.close()];
   await primary.start(server.member).catch((error: unknown) => endAfter(error, steps));
   return { ...server, close: () => endAll(steps) };
 }
 
+interface WorkerLinks {
+  readonly number: number;
+  /** The `host:port` of the primary. */
+  readonly address: string;
+  readonly own: PrimaryFunctions;
+  /** The descriptor of the file with the shared marks. */
+  readonly marks: number;
+  readonly logger: Logger;
+}
+
 function spawnWorker(
-  { command, flags, assertUnchanged }: WorkerPlan,
-  { number, address, own, logger }: { number: number; address: string; own: PrimaryFunctions; logger: Logger },
+  { command, flags }: WorkerPlan,
+  { number, address, own, marks, logger }: WorkerLinks,
   { env, clock, logFile }: DaemonContext,
 ): WorkerProcess {
-  assertUnchanged();
   const args = [command, ...daemonArguments('apiserver', { ...flags, 'worker-of': address })];
   const name = `apiserver-worker-${number}`;
   const calls = createProcessCalls<WorkerFunctions>((message) => child.send(message), own);
   const child = startSupervisedProcess({
-    spec: { name, command: process.execPath, args, env: sizedEnvironment('apiserver', env), logFile },
+    spec: {
+      name,
+      command: process.execPath,
+      args,
+      env: sizedEnvironment('apiserver', env),
+      logFile,
+      sharedFile: marks,
+    },
     restart: false,
     onMessage: calls.receive,
     onEvent(event) {
@@ -101,12 +118,22 @@ function spawnWorker(
   return Object.assign(child, { call: calls.call });
 }
 
-/** @param address the `host:port` of the primary */
-export async function startWorker(options: ApiServerOptions, address: string): Promise<RunningApiServer> {
+/**
+ * @param readOptions derives the options from the files that the primary has read
+ * @param address the `host:port` of the primary
+ */
+export async function startWorker(
+  readOptions: (source: FileSource) => Promise<ApiServerOptions>,
+  address: string,
+): Promise<RunningApiServer> {
   let size = 1;
   const measureLoad = createLoadMeter();
   const own: WorkerFunctions = {
     metrics: () => server.member.metrics(),
+    async adoptManifests(all) {
+      for (const [index, files] of all.entries()) await options.pluginSettings?.staticManifests?.[index]?.adopt(files);
+    },
+    flushAuditLog: () => server.member.auditLog?.flush(),
     resize: (next) => void (size = next),
     shedConnections: (protocols) => server.member.shedConnections(protocols),
     report: () => ({ load: measureLoad(), connections: server.member.countConnections() }),
@@ -115,16 +142,25 @@ export async function startWorker(options: ApiServerOptions, address: string): P
   const send = (message: object): void => void process.send?.(message, undefined, {}, () => undefined);
   const primary = createProcessCalls<PrimaryFunctions>(send, own);
   process.on('message', primary.receive).once('disconnect', primary.close);
-  let lastAudit: Promise<void> = Promise.resolve();
+  const { reading, number } = await primary.call('reading', undefined);
+  const options = await readOptions(replayFiles(reading));
+  // The marks are shared before any cache is loaded, so each revocation is either in the caches or in the marks.
+  const marks = new SharedMarks();
+  marks.share({ descriptor: sharedFileDescriptor, row: number });
   const auditLog = {
-    write: (line: string) => markHandled((lastAudit = primary.call('audit', line))),
-    close: () => lastAudit.catch(() => undefined),
+    writeBatch: (lines: string) => primary.call('writeAuditBatch', lines),
+    rotate: () => primary.call('rotateAuditLog', undefined),
   };
   const checkCluster = () => primary.call('checkCluster', undefined) as Promise<StatusReport>;
   const server: RunningApiServer = await startApiServer({
     ...options,
     checkCluster: options.checkCluster && checkCluster,
-    processes: { size: () => size, metrics: () => primary.call('metrics', undefined), primary: { address, auditLog } },
+    processes: {
+      size: () => size,
+      metrics: () => primary.call('metrics', undefined),
+      marks,
+      primary: { address, auditLog },
+    },
   });
   measureLoad();
   return server;

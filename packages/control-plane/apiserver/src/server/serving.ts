@@ -83,7 +83,15 @@ export async function startServing(core: Core, options: ApiServerOptions): Promi
   metrics.collect(() => [...processMetrics(), buildInfo(gitVersion)]);
   const { audit, processes } = options;
   if (!processes?.primary) metrics.collect(storageMetrics({ client: core.rawClient, kinds, clock }));
-  const auditLog = audit && (processes?.primary?.auditLog ?? openAuditLog(audit.log, { clock, logger }));
+  const auditLog =
+    audit &&
+    openAuditLog(audit.log, {
+      clock,
+      logger,
+      metrics,
+      owner: processes?.primary?.auditLog,
+      awaitWriters: processes?.awaitAuditWriters,
+    });
   const filters = createFilters(core, options, auditLog);
   const subresources = openSubresources(core, options);
   const pipeline = { filters, dispatch: subresources.dispatch };
@@ -117,7 +125,8 @@ export async function startServing(core: Core, options: ApiServerOptions): Promi
     accept: port.accept,
     member: {
       metrics: () => metrics.collected(),
-      writeAuditLine: (line) => auditLog?.write(line),
+      auditLog,
+      manifests: () => options.pluginSettings?.staticManifests?.map(({ files }) => files) ?? [],
       countConnections: port.countConnections,
       shedConnections: port.shedConnections,
     },

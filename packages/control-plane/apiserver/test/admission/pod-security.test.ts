@@ -4,6 +4,7 @@
  */
 import t from 'tap';
 import { readPluginSettings } from '../../dist/admission/plugins/configuration.js';
+import { diskFiles } from '../../dist/config/file-source.js';
 import { startCluster } from '../support/cluster.ts';
 import { deployment, pod } from '../support/objects.ts';
 
@@ -209,10 +210,10 @@ plugins:
       kind: PodSecurityConfiguration
       defaults: { enforce: strict }`,
     });
-    await t.rejects(readPluginSettings(`${directory}/wrong.yaml`), {
+    await t.rejects(readPluginSettings(`${directory}/wrong.yaml`, diskFiles), {
       message: /wrong.yaml: defaults.enforce must be one of privileged, baseline, restricted/u,
     });
-    const pluginSettings = await readPluginSettings(`${directory}/admission.yaml`);
+    const pluginSettings = await readPluginSettings(`${directory}/admission.yaml`, diskFiles);
     const server = await cluster.another({ pluginSettings });
     const [strict, trusted] = [cluster.admin, await cluster.authority.client('trusted', ['system:masters'])].map(
       (who) => cluster.client(who, server),

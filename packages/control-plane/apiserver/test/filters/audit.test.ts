@@ -2,11 +2,14 @@
 import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import t from 'tap';
 import { apiServerOptionTable, apiServerOptions } from '@flotilla/apiserver';
 import { createManualClock, parseOptions, silentLogger, systemClock } from '@flotilla/base';
-import { openAuditLog } from '../../dist/audit/log-file.js';
+import { Metrics } from '@flotilla/base/metrics';
+import { type AuditLog, openAuditLog } from '../../dist/audit/log-file.js';
 import { readAuditPolicy } from '../../dist/audit/policy.js';
+import { diskFiles } from '../../dist/config/file-source.js';
 import { createAuthority } from '../support/certificates.ts';
 import { type RestClient, restClient, startCluster } from '../support/cluster.ts';
 import { grpcClient } from '../support/grpc.ts';
@@ -115,7 +118,7 @@ t.test('the audit log records failed authentication, impersonation and gRPC watc
   const [file, path] = [join(directory, 'all.yaml'), join(directory, 'all.log')];
   writeFileSync(file, '{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: Metadata}]}');
   const log = { path, maxSizeBytes: 1_000_000, maxAgeMs: 0, maxBackups: 0, compress: false };
-  const cluster = await startCluster({ audit: { policy: await readAuditPolicy(file), log } });
+  const cluster = await startCluster({ audit: { policy: await readAuditPolicy(file, diskFiles), log } });
   const jane = await cluster.authority.client('jane');
   const guesser = restClient(cluster.server.address, cluster.authority.ca, undefined);
   await guesser.send(`${configMaps}/guessed`, { headers: { authorization: 'Bearer sesame' } });
@@ -168,7 +171,7 @@ async function eventsOf(name: string, act: (client: RestClient) => Promise<void>
   const kept = { omitStages: ['RequestReceived'], omitManagedFields: true, rules };
   writeFileSync(file, JSON.stringify({ apiVersion: 'audit.k8s.io/v1', kind: 'Policy', ...kept }));
   const log = { path, maxSizeBytes: 1_000_000, maxAgeMs: 0, maxBackups: 0, compress: false };
-  const cluster = await startCluster({ audit: { policy: await readAuditPolicy(file), log } });
+  const cluster = await startCluster({ audit: { policy: await readAuditPolicy(file, diskFiles), log } });
   try {
     await act(cluster.client());
   } finally {
@@ -240,7 +243,7 @@ t.test('the audit log is rotated at its size limit, and backups beyond maxBackup
   const clock = createManualClock();
   const path = join(directory, 'rotated', 'audit.log');
   const options = { path, maxSizeBytes: 100, maxAgeMs: 0, maxBackups: 2, compress: true };
-  const log = openAuditLog(options, { clock, logger: silentLogger });
+  const log = openAuditLog(options, { clock, logger: silentLogger, metrics: new Metrics() });
   for (let index = 0; index < 5; index++) {
     log.write(`${String(index).repeat(80)}\n`);
     // The clock is advanced because each rotated file is named by its timestamp.
@@ -267,7 +270,7 @@ t.test('audit log rotation deletes backups older than the maximum age and leaves
     maxBackups: 0,
     compress: false,
   };
-  const log = openAuditLog(options, { clock: systemClock, logger: silentLogger });
+  const log = openAuditLog(options, { clock: systemClock, logger: silentLogger, metrics: new Metrics() });
   for (const line of ['one\n', 'two\n']) {
     log.write(line);
     await log.close();
@@ -279,6 +282,49 @@ t.test('the API server fails to start if it cannot write its audit log', async (
   const cluster = await startCluster();
   t.teardown(() => cluster.stop());
   const log = { path: directory, maxSizeBytes: 0, maxAgeMs: 0, maxBackups: 0, compress: false };
-  const audit = { policy: await readAuditPolicy(join(directory, 'all.yaml')), log };
+  const audit = { policy: await readAuditPolicy(join(directory, 'all.yaml'), diskFiles), log };
   await t.rejects(cluster.another({ audit }), { code: 'INVALID_OPTIONS', message: /cannot write the audit log/u });
+});
+
+t.test('processes that share a rotated and compressed audit log write each event exactly once', async (t) => {
+  const place = join(directory, 'shared');
+  const options = { path: join(place, 'audit.log'), maxSizeBytes: 20_000, maxAgeMs: 0, maxBackups: 0, compress: true };
+  const context = () => ({ clock: createManualClock(), logger: silentLogger, metrics: new Metrics() });
+  const awaitWriters = async () => void (await Promise.all(workers.map((worker) => worker.flush())));
+  const owner = openAuditLog(options, { ...context(), awaitWriters });
+  const workers: AuditLog[] = [1, 2].map(() => openAuditLog(options, { ...context(), owner }));
+  const written: string[] = [];
+  const fill = async (log: AuditLog, name: number) => {
+    for (let index = 0; index < 100; index++) {
+      written.push(`${name} ${index} ${'x'.repeat(1_000)}`);
+      log.write(`${written.at(-1)}\n`);
+      await log.flush();
+    }
+  };
+  await Promise.all([owner, ...workers].map(fill));
+  await owner.close();
+  const read = (name: string) => {
+    const bytes = readFileSync(join(place, name));
+    return name.endsWith('.gz') ? gunzipSync(bytes) : bytes;
+  };
+  const names = readdirSync(place);
+  t.ok(names.length > 2, 'the file was rotated');
+  t.strictSame(names.map(read).join('').trim().split('\n').toSorted(), written.toSorted());
+});
+
+t.test('audit events that overflow the buffer, or whose write fails, are logged and counted', async (t) => {
+  const [metrics, losses] = [new Metrics(), [] as unknown[]];
+  const logger = { ...silentLogger, error: (_message: string, fields: unknown) => void losses.push(fields) };
+  const options = { path: directory, maxSizeBytes: 0, maxAgeMs: 0, maxBackups: 0, compress: false };
+  const log = openAuditLog(options, { clock: createManualClock(), logger, metrics });
+  for (const line of ['one\n', 'two\n', 'x'.repeat(64 * 1024 * 1024)]) log.write(line);
+  await log.close();
+  t.match(losses, [
+    { events: 1, reason: 'the buffer is full' },
+    { events: 2, reason: /EISDIR/u },
+  ]);
+  t.match(await metrics.collected(), [
+    { name: 'apiserver_audit_event_total', samples: [{ value: 3 }] },
+    { name: 'apiserver_audit_error_total', samples: [{ value: 3, labels: { plugin: 'log' } }] },
+  ]);
 });

@@ -10,6 +10,7 @@ import { buffer } from 'node:stream/consumers';
 import { StatusCode, flotilla, resourcesService } from '@flotilla/wire';
 import t, { type Test } from 'tap';
 import { readAuditPolicy } from '../../dist/audit/policy.js';
+import { diskFiles } from '../../dist/config/file-source.js';
 import type { Identity } from '../support/certificates.ts';
 import { type TestCluster, parseJson, startCluster } from '../support/cluster.ts';
 import { type GrpcClient, grpcClient } from '../support/grpc.ts';
@@ -22,7 +23,7 @@ writeFileSync(
   '{apiVersion: audit.k8s.io/v1, kind: Policy, omitStages: [RequestReceived], rules: [{level: Metadata}]}',
 );
 const log = { path, maxSizeBytes: 10_000_000, maxAgeMs: 0, maxBackups: 0, compress: false };
-const audit = { policy: await readAuditPolicy(policyFile), log };
+const audit = { policy: await readAuditPolicy(policyFile, diskFiles), log };
 const cluster = await startCluster();
 t.teardown(async () => {
   await cluster.stop();

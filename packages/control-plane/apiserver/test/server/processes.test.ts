@@ -9,7 +9,7 @@ import { buildCounter } from '@flotilla/base/metrics';
 import t from 'tap';
 import { Primary, type WorkerProcess } from '../../dist/processes/primary.js';
 import { isWholeClientHello } from '../../dist/rest/client-hello.js';
-import { rememberFiles } from '../../dist/server/processes.js';
+import { rememberProgram } from '../../dist/server/processes.js';
 
 const gibibyte = 1024 ** 3;
 
@@ -49,7 +49,8 @@ async function startPrimary({ cores = 8, availableBytes = 16 * gibibyte, fixedSi
   });
   await primary.start({
     metrics: () => Promise.resolve([buildCounter('requests_total', '', 1)]),
-    writeAuditLine: () => undefined,
+    auditLog: undefined,
+    manifests: () => [],
     countConnections: () => 0,
     shedConnections: () => undefined,
   });
@@ -170,16 +171,16 @@ t.test("the metrics have each worker's series under a label", async (t) => {
   ]);
 });
 
-t.test('no worker starts once a file that the primary has read is replaced', async (t) => {
+t.test('no worker starts once the program is replaced', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-processes-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
-  const file = join(directory, 'encryption.yaml');
+  const file = join(directory, 'bundle.js');
   writeFileSync(file, 'old');
-  const assertUnchanged = rememberFiles([file, directory, '10.96.0.0/16', 'x'.repeat(5000)]);
+  const assertUnchanged = rememberProgram(file);
   writeFileSync(join(directory, 'another'), '');
   t.doesNotThrow(assertUnchanged);
   rmSync(file);
-  t.throws(assertUnchanged, /encryption\.yaml has changed/);
+  t.throws(assertUnchanged, /bundle\.js has changed/);
 });
 
 t.test('only a connection whose client waits for an answer is handed over', async (t) => {

@@ -22,6 +22,15 @@ export interface KubeconfigOptions {
     | undefined;
 }
 
+/** The kubeconfig of a webhook, which may have a client certificate without a CA, and a proxy of its own. */
+export interface WebhookKubeconfig {
+  readonly server: string;
+  readonly token: string | undefined;
+  readonly proxyUrl: string | undefined;
+  readonly tls: { readonly [Field in 'ca' | 'cert' | 'key' | 'serverName']: string | undefined };
+}
+
+type ReadText = (path: string) => string;
 type Section = Readonly<Record<string, unknown>>;
 
 export interface KubeconfigContent {
@@ -63,8 +72,23 @@ export function buildKubeconfig(content: KubeconfigContent): object {
  * @throws OperatingError `INVALID_KUBECONFIG` if the file is unreadable or invalid; the message names the file and the
  *   problem
  */
-export function loadKubeconfig(path: string, options: { readonly context?: string } = {}): Promise<KubeconfigOptions> {
-  return readFrom(path, (config) => optionsOf(config, { contextName: options.context, directory: dirname(path) }));
+export async function loadKubeconfig(
+  path: string,
+  options: { readonly context?: string } = {},
+): Promise<KubeconfigOptions> {
+  const selection = { contextName: options.context, directory: dirname(path), readText: readTextFile };
+  const { server, token, tls } = await readFrom(path, (config) => optionsOf(config, selection));
+  return { server, token, tls: tls.ca === undefined ? undefined : { ...tls, ca: tls.ca } };
+}
+
+/**
+ * Reads the current context of a webhook's kubeconfig.
+ * @param readText reads the kubeconfig and the files that it names
+ * @throws OperatingError `INVALID_KUBECONFIG`
+ */
+export function loadWebhookKubeconfig(path: string, readText: ReadText): Promise<WebhookKubeconfig> {
+  const selection = { contextName: undefined, directory: dirname(path), readText };
+  return readFrom(path, (config) => optionsOf(config, selection), readText);
 }
 
 /**
@@ -119,11 +143,11 @@ export async function loadMergedContext<T>(
   }
 }
 
-async function readFrom<T>(path: string, read: (config: Section) => T): Promise<T> {
+async function readFrom<T>(path: string, read: (config: Section) => T, readText: ReadText = readTextFile): Promise<T> {
   try {
     // Read synchronously, because the file is small and `followKubeconfig` polls it. An async read would need four
     // thread pool round trips, which costs far more.
-    const config = (await parseKubeconfig(readTextFile(path))) ?? {};
+    const config = (await parseKubeconfig(readText(path))) ?? {};
     if (!isRecord(config)) throw new Error('not a YAML or JSON object');
     return read(config);
   } catch (cause) {
@@ -183,9 +207,10 @@ interface Selection {
   readonly contextName: string | undefined;
   /** The directory of the kubeconfig file, against which relative paths in it are resolved. */
   readonly directory: string;
+  readonly readText: ReadText;
 }
 
-function optionsOf(config: Section, { contextName, directory }: Selection): KubeconfigOptions {
+function optionsOf(config: Section, { contextName, directory, readText }: Selection): WebhookKubeconfig {
   const context = contextOf(config, contextName);
   const cluster = named(config, 'cluster', text(context, 'cluster'));
   const user = named(config, 'user', text(context, 'user'));
@@ -193,7 +218,7 @@ function optionsOf(config: Section, { contextName, directory }: Selection): Kube
     if (unsupported in user) throw new Error(`"${unsupported}" credentials are not supported`);
   }
   if (text(user, 'as') !== undefined) throw new Error('impersonation with "as" is not supported');
-  const pem = (fields: Section, field: string) => readInlineOrFile({ fields, directory }, field);
+  const pem = (fields: Section, field: string) => readInlineOrFile({ fields, directory }, field, readText);
   const ca = pem(cluster, 'certificate-authority');
   const [cert, key, tokenFile] = ['client-certificate', 'client-key', 'tokenFile'].map((field) => pem(user, field));
   const server = text(cluster, 'server');
@@ -201,7 +226,8 @@ function optionsOf(config: Section, { contextName, directory }: Selection): Kube
   return {
     server,
     token: text(user, 'token') ?? tokenFile?.trim(),
-    tls: ca === undefined ? undefined : { ca, cert, key, serverName: text(cluster, 'tls-server-name') },
+    proxyUrl: text(cluster, 'proxy-url'),
+    tls: { ca, cert, key, serverName: text(cluster, 'tls-server-name') },
   };
 }
 
@@ -238,9 +264,13 @@ function throwMissing(entry: EntryType, name: string | undefined): never {
  * Reads a certificate, key or token, either from the base64 value of `<field>-data` or from the file whose path is in
  * `<field>`.
  */
-export function readInlineOrFile({ fields, directory }: KubeconfigEntry, field: string): string | undefined {
+export function readInlineOrFile(
+  { fields, directory }: KubeconfigEntry,
+  field: string,
+  readText: ReadText = readTextFile,
+): string | undefined {
   const data = text(fields, `${field}-data`);
   if (data !== undefined) return Buffer.from(data, 'base64').toString('utf8');
   const file = text(fields, field);
-  return file === undefined ? undefined : readTextFile(resolve(directory, file));
+  return file === undefined ? undefined : readText(resolve(directory, file));
 }

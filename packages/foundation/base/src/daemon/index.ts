@@ -16,6 +16,7 @@ export {
   type ProcessState,
   type SupervisedProcess,
   daemonArguments,
+  sharedFileDescriptor,
   startSupervisedProcess,
 } from './supervised-process.ts';
 export { type ProcessCalls, createProcessCalls } from './process-calls.ts';

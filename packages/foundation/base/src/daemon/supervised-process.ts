@@ -43,7 +43,11 @@ export interface ProcessSpec {
    * of this process.
    */
   readonly logFile: string | undefined;
+  /** An open file that the child inherits as `sharedFileDescriptor`. */
+  readonly sharedFile?: number;
 }
+
+export const sharedFileDescriptor = 4;
 
 export type ProcessState = 'starting' | 'ready' | 'waiting' | 'ended' | 'failed' | 'stopped';
 
@@ -231,7 +235,7 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
   };
 }
 
-function spawnLogged({ command, args, env, logFile }: ProcessSpec): ChildProcess {
+function spawnLogged({ command, args, env, logFile, sharedFile }: ProcessSpec): ChildProcess {
   const [program = '', ...rest] = [command, ...args].map((word) =>
     word === process.execPath ? findNodeProgram() : word,
   );
@@ -239,7 +243,8 @@ function spawnLogged({ command, args, env, logFile }: ProcessSpec): ChildProcess
   try {
     // `detached` gives the child a separate process group. Ctrl-C in the terminal then reaches only the supervisor,
     // which stops the processes in order.
-    return spawn(program, rest, { env, stdio: ['ignore', log, log, 'ipc'], detached: true });
+    const shared = sharedFile === undefined ? [] : [sharedFile];
+    return spawn(program, rest, { env, stdio: ['ignore', log, log, 'ipc', ...shared], detached: true });
   } finally {
     if (log !== 'inherit') closeSync(log);
   }

@@ -3,6 +3,7 @@
  */
 import { dirname, resolve } from 'node:path';
 import { type Schema, anything, list, mapping, optional, text } from '@flotilla/base/schema';
+import type { FileSource } from '../../config/file-source.ts';
 import { checkedConfiguration, invalidConfiguration, readConfiguration } from '../../config/files.ts';
 import { type StaticManifests, readStaticManifests } from '../static/manifests.ts';
 import { staticKinds } from '../static/plugins.ts';
@@ -48,19 +49,19 @@ function staticSchemaOf(plugin: string) {
  * @throws OperatingError `INVALID_OPTIONS` if the file is invalid, or configures a plugin that has no settings in
  *   Flotilla.
  */
-export async function readPluginSettings(file: string): Promise<PluginSettings> {
+export async function readPluginSettings(file: string, source: FileSource): Promise<PluginSettings> {
   let settings: PluginSettings = {};
-  for (const { name, path, configuration } of (await readConfiguration(file, schema)).plugins) {
+  for (const { name, path, configuration } of (await readConfiguration(file, schema, source)).plugins) {
     // As in Kubernetes, `path` is relative to the AdmissionConfiguration file, and an inline `configuration` takes
     // precedence over `path`.
     const read = async <T>(pluginSchema: Schema<T>): Promise<T> =>
       configuration === undefined && path !== ''
-        ? await readConfiguration(resolve(dirname(file), path), pluginSchema)
+        ? await readConfiguration(resolve(dirname(file), path), pluginSchema, source)
         : checkedConfiguration(file, configuration, pluginSchema);
     const kinds = staticKinds.get(name);
     if (kinds) {
       const { staticManifestsDir } = await read(staticSchemaOf(name));
-      const manifests = await readStaticManifests(staticManifestsDir, { plugin: name, kinds });
+      const manifests = await readStaticManifests(staticManifestsDir, { plugin: name, kinds, source });
       settings = { ...settings, staticManifests: [...(settings.staticManifests ?? []), manifests] };
     } else if (name === 'PodSecurity') {
       settings = { ...settings, podSecurity: await read(podSecuritySchema) };

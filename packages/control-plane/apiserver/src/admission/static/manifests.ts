@@ -2,8 +2,7 @@
  * Loads webhook configurations and admission policies from a plugin's `staticManifestsDir`. They must work before the
  * cluster has any objects, so they can refer to neither a Service nor a parameter object.
  */
-import { readFile, readdir } from 'node:fs/promises';
-import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { type Kind, type KubeObject, objectWrite } from '@flotilla/api';
 import {
   type Clock,
@@ -15,7 +14,7 @@ import {
   systemClock,
   systemRandomness,
 } from '@flotilla/base';
-import { decodeText } from '@flotilla/base/text-file';
+import { type FileSource, type ManifestFiles, diskFiles } from '../../config/file-source.ts';
 import { invalidConfiguration } from '../../config/files.ts';
 
 /** The suffix of the names of all static manifests. */
@@ -24,11 +23,15 @@ export const staticSuffix = '.static.k8s.io';
 export interface StaticManifests {
   readonly plugin: string;
   readonly objects: readonly KubeObject[];
+  /** The files that `objects` come from. */
+  readonly files: ManifestFiles;
   /**
-   * Reads the directory again.
+   * Reads the directory again, and resolves to true if it has changed.
    * @throws OperatingError `INVALID_OPTIONS` if a manifest is invalid. `objects` is then unchanged.
    */
-  reload(): Promise<void>;
+  reload(): Promise<boolean>;
+  /** Replaces the manifests with those that another process has read and accepted. */
+  adopt(files: ManifestFiles): Promise<boolean>;
 }
 
 /** The fields of the six kinds that have further rules in a static manifest. */
@@ -45,36 +48,38 @@ const reloadIntervalMs = 5_000;
  */
 export async function readStaticManifests(
   directory: string,
-  { plugin, kinds }: { readonly plugin: string; readonly kinds: readonly Kind[] },
+  { plugin, kinds, source }: { readonly plugin: string; readonly kinds: readonly Kind[]; readonly source: FileSource },
 ): Promise<StaticManifests> {
-  let loadedFiles: string | undefined;
-  const manifests = {
-    plugin,
-    objects: [] as readonly KubeObject[],
-    async reload() {
-      try {
-        const files = await readFiles(directory);
-        const text = JSON.stringify(files);
-        if (text !== loadedFiles) manifests.objects = await parseManifests(files, kinds);
-        loadedFiles = text;
-      } catch (error) {
-        throw invalidConfiguration(directory, errorMessageOf(error));
-      }
-    },
+  const load = async (read: () => ManifestFiles): Promise<boolean> => {
+    try {
+      const files = read();
+      if (isDeepStrictEqual(files, manifests.files)) return false;
+      Object.assign(manifests, { objects: await parseManifests(files, kinds), files });
+      return true;
+    } catch (error) {
+      throw invalidConfiguration(directory, errorMessageOf(error));
+    }
   };
-  await manifests.reload();
+  const manifests: StaticManifests = {
+    plugin,
+    objects: [],
+    files: [],
+    reload: () => load(() => diskFiles.readManifests(directory)),
+    adopt: (files) => load(() => files),
+  };
+  await load(() => source.readManifests(directory));
   return manifests;
 }
 
 /** Reloads the manifests until the signal is aborted. Each new problem is logged once. */
 export async function followStaticManifests(
   manifests: StaticManifests,
-  { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
+  { clock, logger, onChange }: { readonly clock: Clock; readonly logger: Logger; readonly onChange: () => void },
   signal: AbortSignal,
 ): Promise<void> {
   let logged: string | undefined;
   while (!signal.aborted) {
-    const problem = await manifests.reload().then(() => undefined, errorMessageOf);
+    const problem = await manifests.reload().then((hasChanged) => void (hasChanged && onChange()), errorMessageOf);
     if (problem !== undefined && problem !== logged)
       logger.error('keeping the previous static admission manifests', { error: problem });
     logged = problem;
@@ -82,19 +87,7 @@ export async function followStaticManifests(
   }
 }
 
-type Files = readonly { readonly name: string; readonly text: string }[];
-
-async function readFiles(directory: string): Promise<Files> {
-  const entries = await readdir(directory, { withFileTypes: true });
-  const names = entries
-    .filter((one) => !one.isDirectory() && /\.(?:ya?ml|json)$/iu.test(one.name))
-    .map(({ name }) => name);
-  return Promise.all(
-    names.toSorted().map(async (name) => ({ name, text: decodeText(await readFile(join(directory, name)), name) })),
-  );
-}
-
-async function parseManifests(files: Files, kinds: readonly Kind[]): Promise<readonly Manifest[]> {
+async function parseManifests(files: ManifestFiles, kinds: readonly Kind[]): Promise<readonly Manifest[]> {
   const { parseYamlStream } = await import('@flotilla/base/parse-yaml');
   const all = files.flatMap(({ name, text }) => {
     try {

@@ -3,6 +3,7 @@ import { claimsScope, readUser, userScope } from '@flotilla/api';
 import { type Parsed, anyText, boolean, list, mapping, optional, refined, text } from '@flotilla/base/schema';
 import { type Program, type Value, readAny } from '@flotilla/cel';
 import type { JWTPayload } from 'jose';
+import type { FileSource } from '../../config/file-source.ts';
 import { invalidConfiguration, readConfiguration } from '../../config/files.ts';
 import { evaluateWithVariable, celExpressionSchema } from '../../config/expressions.ts';
 import { type User, authenticatedUser } from '../../request/user.ts';
@@ -81,8 +82,8 @@ const schema = mapping({
  * Reads and validates an AuthenticationConfiguration file.
  * @throws OperatingError `INVALID_OPTIONS` if the file is unreadable or invalid.
  */
-export async function readAuthentication(file: string): Promise<AuthenticationFile> {
-  const { jwt, anonymous } = await readConfiguration(file, schema);
+export async function readAuthentication(file: string, source: FileSource): Promise<AuthenticationFile> {
+  const { jwt, anonymous } = await readConfiguration(file, schema, source);
   const problems = jwt.flatMap((config, i) => problemsOf(config).map((problem) => `jwt[${i}].${problem}`));
   const issuers = jwt.map(({ issuer }) => issuer.url);
   if (new Set(issuers).size < issuers.length) problems.push('jwt: duplicate issuer');

@@ -50,9 +50,9 @@ export const oidcOptionTable = {
 type Flags = OptionValues<typeof oidcOptionTable>;
 
 /** Builds the OIDC settings from the `--oidc-*` flags. Returns undefined if OIDC is not configured. */
-export async function oidcSettings(flags: Flags, files: FlagFiles): Promise<OidcSettings | undefined> {
+export function oidcSettings(flags: Flags, files: FlagFiles): OidcSettings | undefined {
   const { 'oidc-issuer-url': issuer = '', 'oidc-client-id': clientId = '' } = flags;
-  const ca = await files.read('oidc-ca-file', flags['oidc-ca-file']);
+  const ca = files.read('oidc-ca-file', flags['oidc-ca-file']);
   if (issuer === '' || clientId === '') {
     if (isConfigured(flags)) {
       files.problems.push(

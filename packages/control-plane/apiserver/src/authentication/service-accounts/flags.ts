@@ -47,18 +47,15 @@ type Flags = OptionValues<typeof serviceAccountOptionTable>;
  * Builds the ServiceAccount token settings from the flags. Returns undefined if no issuer is set, which disables
  * ServiceAccount tokens.
  */
-export async function serviceAccountSettings(
-  flags: Flags,
-  files: FlagFiles,
-): Promise<ServiceAccountSettings | undefined> {
+export function serviceAccountSettings(flags: Flags, files: FlagFiles): ServiceAccountSettings | undefined {
   const [issuer, ...earlier] = flags['service-account-issuer'];
-  const signingKey = await files.read('service-account-signing-key-file', flags['service-account-signing-key-file']);
+  const signingKey = files.read('service-account-signing-key-file', flags['service-account-signing-key-file']);
   if ((issuer === undefined) !== (signingKey === undefined)) {
     files.problems.push('--service-account-issuer and --service-account-signing-key-file must be specified together');
   }
   if (issuer === undefined || signingKey === undefined) return undefined;
   const keyFiles = flags['service-account-key-file'].map((path) => files.read('service-account-key-file', path));
-  const keys = (await Promise.all(keyFiles)).filter((key) => key !== undefined);
+  const keys = keyFiles.filter((key) => key !== undefined);
   const longest = flags['service-account-max-token-expiration'];
   return {
     issuers: [issuer, ...earlier],

@@ -1,5 +1,6 @@
 /** Defines the `--authentication-token-webhook-*` flags and converts them to the settings of the token webhook. */
 import { type OptionTable, type OptionValues, durationMs, durationProblem } from '@flotilla/base';
+import type { FlagFiles } from '../../config/files.ts';
 import { webhookSettings } from '../../egress/review-webhook.ts';
 import type { TokenWebhookSettings } from './reviewed-tokens.ts';
 
@@ -27,11 +28,11 @@ export const tokenWebhookOptionTable = {
 /** Builds the token webhook settings from the flags. Returns undefined if no webhook is configured. */
 export async function tokenWebhookSettings(
   flags: OptionValues<typeof tokenWebhookOptionTable>,
-  problems: string[],
+  files: FlagFiles,
 ): Promise<TokenWebhookSettings | undefined> {
   const file = flags['authentication-token-webhook-config-file'];
   if (file === undefined) return undefined;
   const version = flags['authentication-token-webhook-version'];
-  const common = await webhookSettings({ file, version, role: 'authentication webhook' }, problems);
+  const common = await webhookSettings({ file, version, role: 'authentication webhook' }, files);
   return common && { ...common, cacheTtlMs: durationMs(flags['authentication-token-webhook-cache-ttl']) ?? 0 };
 }

@@ -1,0 +1,58 @@
+/**
+ * Defines where an API server's configuration comes from. Every file that a flag or another file names is read through
+ * a `FileSource`, so that the primary can record its one reading, and each worker can start from that record.
+ */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { OperatingError } from '@flotilla/base';
+import { readTextFile } from '@flotilla/base/text-file';
+
+export type ManifestFiles = readonly { readonly name: string; readonly text: string }[];
+
+export interface FileSource {
+  readText(this: void, path: string): string;
+  /** Returns the YAML and JSON files of a directory, sorted by name. */
+  readManifests(directory: string): ManifestFiles;
+}
+
+/** The content of every file and directory that has been read, by path. It has keys, so it never goes to a disk. */
+export interface Reading {
+  readonly texts: Map<string, string>;
+  readonly directories: Map<string, ManifestFiles>;
+}
+
+export const diskFiles: FileSource = {
+  readText: (path) => readTextFile(path),
+  readManifests: (directory) =>
+    readdirSync(directory, { withFileTypes: true })
+      .filter((entry) => !entry.isDirectory() && /\.(?:ya?ml|json)$/iu.test(entry.name))
+      .map(({ name }) => name)
+      .toSorted()
+      .map((name) => ({ name, text: readTextFile(join(directory, name)) })),
+};
+
+/** Returns a source that reads each path from the disk once, and the record that it fills. */
+export function recordFiles(): { readonly source: FileSource; readonly reading: Reading } {
+  const reading: Reading = { texts: new Map(), directories: new Map() };
+  return { source: readThrough(reading, diskFiles), reading };
+}
+
+/** Returns a source that has only the recorded files. */
+export function replayFiles(reading: Reading): FileSource {
+  const refuse = (path: string): never => {
+    throw new OperatingError('INVALID_OPTIONS', `${path} is not in the configuration that the primary has read`);
+  };
+  return readThrough(reading, { readText: refuse, readManifests: refuse });
+}
+
+function readThrough({ texts, directories }: Reading, origin: FileSource): FileSource {
+  const once = <T>(known: Map<string, T>, path: string, read: () => T): T => {
+    const content = known.get(path) ?? read();
+    known.set(path, content);
+    return content;
+  };
+  return {
+    readText: (path) => once(texts, path, () => origin.readText(path)),
+    readManifests: (directory) => once(directories, directory, () => origin.readManifests(directory)),
+  };
+}
