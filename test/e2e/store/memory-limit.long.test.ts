@@ -49,7 +49,7 @@ const skip =
 
 const noise = randomBytes(1 << 20);
 const allKeys = { key: Buffer.from('k'), range_end: Buffer.from('l') };
-const tolerate = ignoreTransient(/too many requests/);
+const tolerate = ignoreTransient();
 const killedByTest = new WeakSet<object>();
 
 /** Returns the put with this number. Values differ, so that LevelDB cannot compress them. */

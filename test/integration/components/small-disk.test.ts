@@ -55,7 +55,7 @@ t.test('a store member survives a full disk under write load, and loses no ackno
         await member.kv.Put({ key: Buffer.from(key), value: Buffer.from(`${value}`.padEnd(2000)) }).then(
           () => acknowledged.set(key, value),
           (error: Error) => {
-            t.match(error.message, /etcdserver: (request timed out|too many requests)/);
+            t.match(error.message, /etcdserver: request timed out|there is no connection available/);
             timedOut++;
           },
         );

@@ -27,6 +27,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'a member that restarts under write load needs only one snapshot, and then catches up from the log',
         'a lease still expires after the leader is killed, but not before its TTL has passed',
       ],
+      'differential/id-tokens.test.ts': ['the --oidc flags give the same verdicts as in kube-apiserver'],
       'official/official.long.test.ts': ["a local cluster passes Kubernetes' conformance tests"],
       'membership-process.long.test.ts': [
         'a cluster grows from three members to five and shrinks to one under load without losing an acknowledged write',

@@ -1,5 +1,5 @@
 /** Tests which calls retryingTransport retries, and how long it waits before a retry. */
-import { forbidden, tooManyRequests } from '@flotilla/api';
+import { forbidden, serverTimeout, tooManyRequests } from '@flotilla/api';
 import type { Transport } from '@flotilla/api-client';
 import { createManualClock, seededRandomness } from '@flotilla/base';
 import t from 'tap';
@@ -23,7 +23,7 @@ function scripted(...failures: readonly Error[]) {
 }
 
 t.test('retryingTransport retries a throttled call after the Retry-After delay that the server requests', async (t) => {
-  const { made, clock, call } = scripted(tooManyRequests('busy', 2), tooManyRequests('busy', 1));
+  const { made, clock, call } = scripted(tooManyRequests('busy', 2), serverTimeout(resource, 'watch', 1));
   const answer = call();
   await clock.advance(1_900);
   t.equal(made.calls, 1);

@@ -72,8 +72,8 @@ export function createApiServerDaemon(host: ApiServerHost = {}): Daemon<typeof t
         if (primary !== undefined) return startWorker(readOptions, primary);
         if (!program || fixedSize === 1) return startApiServer(await readOptions(diskFiles));
         const assertSameProgram = rememberProgram(program.bundle);
-        const { source, reading } = recordFiles();
-        const plan = { command: program.command, flags, reading, assertSameProgram, fixedSize };
+        const { source, getReading } = recordFiles();
+        const plan = { command: program.command, flags, getReading, assertSameProgram, fixedSize };
         return startPrimary(await readOptions(source), plan, context);
       };
       const server: RunningApiServer = await start();

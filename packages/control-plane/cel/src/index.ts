@@ -21,7 +21,7 @@ export { type Declared, declaredSchema } from './schema/declared.ts';
 export { type SchemaKeywords, withObjectFields } from './schema/keywords.ts';
 export { schemaReader } from './schema/read.ts';
 export { unescapeName } from './values/field-name.ts';
-export { type Read, readAny } from './values/json.ts';
+export { type Read, readAny, readAnyWithDoubles } from './values/json.ts';
 
 // These exports provide RE2 regular expressions, which are also used for the `pattern` keyword of a schema.
 export { matchGroups, matchSteps, matchesPattern, patternProblem } from './regex/pattern.ts';

@@ -157,7 +157,7 @@ t.test(
     await turn();
     await turn();
     t.equal(framesToAnswer(connection.of(1001)).reset, undefined);
-    t.equal(framesToAnswer(connection.of(2999)).reset, ErrorCode.ENHANCE_YOUR_CALM);
+    t.equal(framesToAnswer(connection.of(2999)).reset, ErrorCode.REFUSED_STREAM);
   },
 );
 

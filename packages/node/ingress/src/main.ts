@@ -1,5 +1,5 @@
 /** The daemon `flotilla ingress`: the ingress controller with its workers, or one of those workers. */
-import { availableParallelism, getPriority, setPriority } from 'node:os';
+import { getPriority, setPriority } from 'node:os';
 import {
   OperatingError,
   type OptionTable,
@@ -7,6 +7,7 @@ import {
   endAll,
   errorMessageOf,
   systemRandomness,
+  readResourceLimits,
 } from '@flotilla/base';
 import { type IngressOptions, startIngress } from './start.ts';
 import { ingressOptions } from './options.ts';
@@ -129,7 +130,7 @@ function localhostPortsOf(flags: Flags): IngressOptions['localhostPorts'] {
 function createWorkers(flags: Flags, { env, clock }: DaemonContext, logger: IngressOptions['logger']): IngressWorkers {
   const args = [...process.argv.slice(1, 2), ...daemonArguments('ingress', { ...flags, worker: true })];
   return createIngressWorkers({
-    maxWorkers: (flags['max-processes'] ?? Math.min(availableParallelism(), defaultMaxProcesses)) - 1,
+    maxWorkers: (flags['max-processes'] ?? Math.min(Math.ceil(readResourceLimits().cores), defaultMaxProcesses)) - 1,
     startWorker: (name) =>
       startSupervisedProcess({
         spec: { name, command: process.execPath, args, env, logFile: undefined },

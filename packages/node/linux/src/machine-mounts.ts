@@ -1,47 +1,14 @@
 /** Reads the mount table of this process's mount namespace, and unmounts directory trees. */
 import { existsSync, readFileSync, readdirSync, realpathSync, rmdirSync } from 'node:fs';
 import { isAbsolute, join, relative, sep } from 'node:path';
-import { OperatingError } from '@flotilla/base';
+import { type MachineMount, OperatingError, parseMounts } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { toolEnvironment } from './tools.ts';
 
-export interface MachineMount {
-  readonly id: number;
-  /**
-   * The directory within the mounted file system that appears at `point`. It is `/` except for bind mounts of a
-   * subdirectory.
-   */
-  readonly root: string;
-  readonly point: string;
-  readonly type: string;
-  readonly options: readonly string[];
-  /** The options of the file system (superblock) rather than of the mount, such as a cgroup hierarchy's controllers. */
-  readonly superOptions: readonly string[];
-  /** True if the mount has shared propagation, so that new submounts also appear in other mount namespaces. */
-  readonly isShared: boolean;
-}
+export { type MachineMount, parseMounts };
 
 export function machineMounts(): readonly MachineMount[] {
   return parseMounts(readFileSync('/proc/self/mountinfo', 'utf8'));
-}
-
-/** Parses /proc/PID/mountinfo, with lines such as `36 35 98:0 / /mnt rw,noatime shared:1 - ext4 /dev/sda rw`. */
-export function parseMounts(mountinfo: string): readonly MachineMount[] {
-  const lines = mountinfo.trim().split('\n');
-  return lines.map((line) => {
-    const [id, , , root = '', point = '', options = '', ...rest] = line.split(' ').map(unescapeField);
-    const isShared = rest.some((field) => field.startsWith('shared:'));
-    const [type = '', , superOptions = ''] = rest.slice(rest.indexOf('-') + 1);
-    return {
-      id: Number(id),
-      isShared,
-      root,
-      point,
-      type,
-      options: options.split(','),
-      superOptions: superOptions.split(','),
-    };
-  });
 }
 
 /** Returns the mount that contains a path. The path must not contain symlinks. */
@@ -68,10 +35,6 @@ export async function unmountBelow(directory: string, onUnmounted?: (point: stri
     if (code !== 0) throw new OperatingError('UNMOUNT_FAILED', `${mount.point} can't be unmounted: ${stderr.trim()}`);
     onUnmounted?.(mount.point);
   }
-}
-
-function unescapeField(field: string): string {
-  return field.replace(/\\(\d{3})/g, (_, octal: string) => String.fromCharCode(parseInt(octal, 8)));
 }
 
 /** True if `path` is `directory` or is inside it. */

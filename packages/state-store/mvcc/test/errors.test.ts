@@ -83,6 +83,7 @@ const bare: readonly (readonly [number, string])[] = [
   [2, 'not a primary lessor'],
   [2, '"leader" field must be provided'],
   [4, 'context deadline exceeded'],
+  [14, 'there is no connection available'],
   [2, 'auth: authentication failed, password was given for no password user'],
   [2, 'auth: token signing attempted with verify-only key'],
   [2, 'bcrypt: password length exceeds 72 bytes'],
@@ -90,15 +91,18 @@ const bare: readonly (readonly [number, string])[] = [
   [12, 'RangeStream does not support revision filters'],
 ];
 
-t.test('etcdErrors contains exactly the gRPC statuses and messages that etcd 3.7 sends', (t) => {
-  const prefixed = Object.entries(expected).flatMap(([status, texts]) =>
-    texts.map((text) => `${status} etcdserver: ${text}`),
-  );
-  const wanted = [...prefixed, ...bare.map(([status, text]) => `${status} ${text}`)];
-  const found = Object.values(etcdErrors).map(({ status, text }) => `${status} ${text}`);
-  t.same(found.sort(), wanted.sort());
-  t.end();
-});
+t.test(
+  'etcdErrors contains exactly the gRPC statuses and messages that etcd 3.7 sends, and one for a busy member',
+  (t) => {
+    const prefixed = Object.entries(expected).flatMap(([status, texts]) =>
+      texts.map((text) => `${status} etcdserver: ${text}`),
+    );
+    const wanted = [...prefixed, ...bare.map(([status, text]) => `${status} ${text}`)];
+    const found = Object.values(etcdErrors).map(({ status, text }) => `${status} ${text}`);
+    t.same(found.sort(), wanted.sort());
+    t.end();
+  },
+);
 
 t.test("toRpcError converts a store error code to an RpcError with etcd's status and message", (t) => {
   const error = toRpcError('compacted');

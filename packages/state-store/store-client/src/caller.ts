@@ -1,7 +1,7 @@
 /**
  * Makes unary calls with failover between endpoints. A read is retried on one endpoint after another until its timeout.
  * A write is retried only if the attempt certainly had no effect: it never left this process, or the server reported
- * that it had no leader to propose to. Otherwise the write's outcome is unknown, and the call fails with
+ * that it was busy or had no leader. Otherwise the write's outcome is unknown, and the call fails with
  * `ETCD_UNKNOWN_OUTCOME`.
  */
 import { type Backoff, type Clock, OperatingError, type Randomness, createBackoff, sleep } from '@flotilla/base';
@@ -48,6 +48,7 @@ const passing: ReadonlySet<StatusCode> = new Set([
 /** The transient errors that etcd sends with other statuses. */
 const passingTexts: ReadonlySet<string> = new Set([
   'etcdserver: rpc not supported for learner',
+  'etcdserver: too many requests',
   'context deadline exceeded',
   'raft proposal dropped',
 ]);

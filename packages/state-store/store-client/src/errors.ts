@@ -23,6 +23,9 @@ export class CompactedError extends OperatingError {
   }
 }
 
+/** Flotilla's members refuse a call with this text while a queue is full, because etcd's Go client then retries it. */
+const busyText = 'there is no connection available';
+
 const codeOfText: Readonly<Record<string, string>> = {
   'etcdserver: mvcc: required revision has been compacted': 'ETCD_COMPACTED',
   'etcdserver: mvcc: required revision is a future revision': 'ETCD_FUTURE_REVISION',
@@ -33,6 +36,7 @@ const codeOfText: Readonly<Record<string, string>> = {
   'etcdserver: request is too large': 'ETCD_REQUEST_TOO_LARGE',
   'grpc: received message larger than max': 'ETCD_REQUEST_TOO_LARGE',
   'etcdserver: too many requests': 'ETCD_TOO_MANY_REQUESTS',
+  [busyText]: 'ETCD_TOO_MANY_REQUESTS',
   'etcdserver: no leader': 'ETCD_NO_LEADER',
   'etcdserver: permission denied': 'ETCD_PERMISSION_DENIED',
   'etcdserver: authentication failed, invalid user ID or password': 'ETCD_UNAUTHENTICATED',
@@ -72,6 +76,7 @@ const undecided: ReadonlySet<StatusCode> = new Set([
 const rejectedBeforeProposal: ReadonlySet<string> = new Set([
   'etcdserver: no leader',
   'etcdserver: too many requests',
+  busyText,
   'etcdserver: corrupt cluster',
   'etcdserver: not capable',
 ]);
@@ -89,7 +94,9 @@ export function toOperatingError(error: unknown): OperatingError {
   const textWithoutSizes = error.message.replace(/ \(\d+ vs\. \d+\)$/, '');
   const code = codeOfText[textWithoutSizes] ?? codeOfStatus[error.status] ?? 'ETCD_FAILED';
   if (code === 'ETCD_COMPACTED') return new CompactedError(0, { cause: error });
-  return new OperatingError(code, error.message, { cause: error });
+  return new OperatingError(code, error.message === busyText ? 'etcdserver: too many requests' : error.message, {
+    cause: error,
+  });
 }
 
 /** Returns the `ETCD_UNKNOWN_OUTCOME` error for a write that may or may not have been applied. */

@@ -1,4 +1,4 @@
-/** Tests which error a call reports after its retries, with scripted attempts and a manual clock. */
+/** Tests which errors a call retries, and which it reports in the end, with scripted attempts and a manual clock. */
 import { createManualClock, errorCodeOf, sleep } from '@flotilla/base';
 import { RpcError, StatusCode } from '@flotilla/wire';
 import t from 'tap';
@@ -30,4 +30,28 @@ t.test('a last attempt that the deadline cuts short does not hide why the others
     'ETCD_UNKNOWN_OUTCOME',
     'or is a write that was sent',
   );
+});
+
+t.test('a read or a write that a busy member refuses is retried until the timeout', async (t) => {
+  const refusals = [
+    new RpcError(StatusCode.UNAVAILABLE, 'there is no connection available'),
+    new RpcError(StatusCode.UNKNOWN, 'etcdserver: too many requests'),
+  ];
+  for (const refusal of refusals) {
+    for (const [refusedAttempts, expected] of [
+      [3, 'done'],
+      [Infinity, 'ETCD_TOO_MANY_REQUESTS'],
+    ] as const) {
+      const clock = createManualClock();
+      const endpoints = { all: [{}], current: () => ({}), failed: () => undefined };
+      const caller = createCaller({ endpoints, clock, randomness: { next: () => 0.5 }, timeoutMs: 3000 } as never);
+      let attempts = 0;
+      const attempt = () => (attempts++ < refusedAttempts ? Promise.reject(refusal) : Promise.resolve('done'));
+      const outcome = caller
+        .call({ repeatable: false, needsLeader: true, attempt, limits: undefined })
+        .catch(errorCodeOf);
+      await clock.advance(4000);
+      t.equal(await outcome, expected, refusal.message);
+    }
+  }
 });

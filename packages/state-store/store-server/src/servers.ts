@@ -1,5 +1,5 @@
 /** Creates a member's two gRPC servers, one for clients and one for peers, and registers the services on them. */
-import { ClientBudget, type Clock } from '@flotilla/base';
+import { ClientBudget, type Clock, readResourceLimits } from '@flotilla/base';
 import {
   type Handlers,
   type RpcServer,
@@ -59,8 +59,12 @@ const mebibyte = 1024 * 1024;
  * Creates the bound on what all clients hold: a sixteenth of the process's memory limit, from 32 to 128 MiB, but room
  * for a few of the largest requests.
  */
-export function createClientBudget({ maxRequestBytes }: StoreSettings, clock: Clock): ClientBudget {
-  const shareBytes = Math.min((process.constrainedMemory() || Infinity) / 16, 128 * mebibyte);
+export function createClientBudget(
+  { maxRequestBytes }: StoreSettings,
+  clock: Clock,
+  limitBytes = readResourceLimits().memoryLimitBytes,
+): ClientBudget {
+  const shareBytes = Math.min(limitBytes / 16, 128 * mebibyte);
   return new ClientBudget({ maxBytes: Math.max(shareBytes, 32 * mebibyte, 4 * maxRequestBytes), clock });
 }
 

@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { type Clock, type JsonObject, isRecord, recordsInList, stringOrEmpty } from '@flotilla/base';
 import { type Environment, proxyFor } from '@flotilla/base/http-proxy';
 import { type KubeconfigContext, type KubeconfigEntry, readInlineOrFile } from '@flotilla/base/kubeconfig';
-import { machineCas } from '@flotilla/base/machine-cas';
+import { createOutsideHttps } from '@flotilla/base/outside-https';
 import { readTextFile } from '@flotilla/base/text-file';
 import type { ApiClientOptions } from '../client/client.ts';
 import type { BearerToken, RestOnlyOptions } from '../transport/transport.ts';
@@ -27,10 +27,11 @@ export async function contextCredentials(
   const skipsTlsVerification = cluster.fields['insecure-skip-tls-verify'] === true;
   if (skipsTlsVerification && ownCa !== undefined)
     throw new Error('a cluster cannot have both a certificate authority and insecure-skip-tls-verify');
-  const ca = ownCa ?? machineCas(env).join('\n');
+  const outside = createOutsideHttps(env);
+  const ca = ownCa ?? outside.cas().join('\n');
   const proxy = proxyUrl === undefined ? proxyFor(url, env) : new URL(proxyUrl);
   const dial =
-    proxy && createProxyDialer({ proxy, server: url, tls: { ca, rejectUnauthorized: !skipsTlsVerification } });
+    proxy && createProxyDialer({ proxy, server: url, tls: { ca, rejectUnauthorized: !skipsTlsVerification } }, outside);
   const impersonation = impersonationHeaders(user.fields);
   // Credentials are never sent without TLS.
   if (url.protocol !== 'https:') return { server, dial, headers: impersonation };

@@ -1,8 +1,8 @@
 /** Connects to an API server through an HTTP, HTTPS or SOCKS5 proxy. */
-import { type Socket, connect, isIP } from 'node:net';
-import { connect as connectTls } from 'node:tls';
+import type { Socket } from 'node:net';
 import { timeoutSignal } from '@flotilla/base';
-import { bareHostname, effectivePort, openTunnel, proxyHeaders } from '@flotilla/base/http-proxy';
+import { bareHostname, effectivePort } from '@flotilla/base/http-proxy';
+import type { OutsideHttps } from '@flotilla/base/outside-https';
 
 const timeoutMs = 30_000;
 
@@ -13,16 +13,12 @@ interface ProxyRoute {
   readonly tls: { readonly ca: string; readonly rejectUnauthorized: boolean };
 }
 
-export function createProxyDialer({ proxy, server, tls }: ProxyRoute): () => Promise<Socket> {
+export function createProxyDialer({ proxy, server, tls }: ProxyRoute, outside: OutsideHttps): () => Promise<Socket> {
   const host = bareHostname(proxy);
-  const port = effectivePort(proxy);
-  const tunnel = (socket: Socket): Promise<Socket> =>
-    openTunnel(socket, { to: server, headers: proxyHeaders(proxy), signal: timeoutSignal(timeoutMs) });
   switch (proxy.protocol) {
     case 'http:':
-      return () => tunnel(connect({ host, port }));
     case 'https:':
-      return () => tunnel(connectTls({ ...tls, host, port, ...(isIP(host) === 0 && { servername: host }) }));
+      return () => outside.connect(server, { proxy, proxyTls: tls, signal: timeoutSignal(timeoutMs) });
     case 'socks5:':
       return async () => {
         const { default: socks } = await import('socks');

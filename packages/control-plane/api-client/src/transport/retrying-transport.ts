@@ -1,6 +1,7 @@
 /**
- * Retries calls that the server throttled with HTTP 429. The server never started processing such a call, so even a
- * write is safe to repeat. As in client-go, Retry-After is honored and the number of attempts is limited.
+ * Retries calls that the server throttled with HTTP 429, or gave up with a ServerTimeout while its caches were behind.
+ * Such a call had no effect, so even a write is safe to repeat.
+ * As in client-go, Retry-After is honored and the number of attempts is limited.
  */
 import { ApiError } from '@flotilla/api';
 import { type Clock, type Randomness, sleep } from '@flotilla/base';
@@ -44,6 +45,6 @@ export function retryingTransport(
  * not request a retry, for example when a PodDisruptionBudget blocks an eviction.
  */
 function waitOf(error: unknown): number {
-  if (!(error instanceof ApiError) || !isTooManyRequests(error)) return 0;
+  if (!(error instanceof ApiError) || (error.reason !== 'ServerTimeout' && !isTooManyRequests(error))) return 0;
   return error.status.details?.retryAfterSeconds ?? 0;
 }

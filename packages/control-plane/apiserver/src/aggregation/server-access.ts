@@ -49,7 +49,7 @@ const askTimeoutMs = 5_000;
  */
 export function serverAccess(
   spec: APIService['spec'],
-  { dial, reader, certificate, frontProxy }: AggregationNetwork,
+  { dial, outside, reader, certificate, frontProxy }: AggregationNetwork,
 ): ServerAccess {
   const { service, caBundle = '', insecureSkipTLSVerify = false } = spec;
   const { name = '', namespace = '', port = 443 } = service ?? {};
@@ -57,7 +57,7 @@ export function serverAccess(
   const ca = caBundle === '' ? undefined : Buffer.from(caBundle, 'base64').toString();
   const tls = { ...certificate, ca, rejectUnauthorized: !insecureSkipTLSVerify };
   const connect: typeof dial = async () => dial(await serviceAddress(reader, { namespace, name, port }));
-  const agent = secureAgent(tls, connect);
+  const agent = secureAgent(tls, { dial: connect, outside });
   const headers = Object.fromEntries(Object.entries(userHeaders(self)).map(([key, values]) => [key, values.join()]));
   return {
     host,
@@ -70,6 +70,7 @@ export function serverAccess(
         url: new URL(`https://${host}:${port}${path}`),
         headers,
         tls,
+        outside,
         connect: () => connect({ host, port }),
         timeoutMs: askTimeoutMs,
       }),

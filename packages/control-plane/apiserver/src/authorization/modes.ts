@@ -4,6 +4,7 @@
 import { pods } from '@flotilla/api';
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { KindCaches } from '../cache/kind-caches.ts';
+import type { Outside } from '../egress/outside.ts';
 import type { KnownObjects } from '../cache/known-objects.ts';
 import type { AuthorizationMode, Decision } from './authorizer.ts';
 import { clusterRoles } from './bootstrap/cluster-roles.ts';
@@ -23,6 +24,7 @@ export type AuthorizerChoice =
 interface Sources {
   readonly caches: KindCaches;
   readonly objects: KnownObjects;
+  readonly outside: Outside;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger;

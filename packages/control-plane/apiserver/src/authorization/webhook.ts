@@ -5,7 +5,7 @@
 import { type Logger, createTtlCache, errorMessageOf } from '@flotilla/base';
 import { readAccessReview } from '@flotilla/api';
 import type { Program } from '@flotilla/cel';
-import { type ReviewWebhookSettings, type Waiting, reviewWebhook } from '../egress/review-webhook.ts';
+import { type ReviewWebhookSettings, type ReviewContext, reviewWebhook } from '../egress/review-webhook.ts';
 import type { Attributes } from '../request/attributes.ts';
 import type { User } from '../request/user.ts';
 import { evaluateWithVariable } from '../config/expressions.ts';
@@ -38,11 +38,11 @@ const rememberedMaxLength = 10_000;
 
 export function webhookMode(
   settings: AccessWebhookSettings,
-  { logger, ...waiting }: Waiting & { readonly logger: Logger },
+  { logger, ...context }: ReviewContext & { readonly logger: Logger },
 ): AuthorizationMode {
-  const ask = reviewWebhook(settings, { group: 'authorization.k8s.io', kind: 'SubjectAccessReview' }, waiting);
+  const ask = reviewWebhook(settings, { group: 'authorization.k8s.io', kind: 'SubjectAccessReview' }, context);
   const answers = createTtlCache<Status>({
-    clock: waiting.clock,
+    clock: context.clock,
     capacity: rememberedMax,
     ttlMs: ({ allowed }) => (allowed === true ? settings.authorizedTtlMs : settings.unauthorizedTtlMs),
   });

@@ -3,10 +3,11 @@
  * deny it, so callers look up a missing object again after the caches have caught up with the store.
  */
 import { ApiError, type Kind, type KubeObject, serviceUnavailable } from '@flotilla/api';
-import { errorMessageOf } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { KindCaches } from './kind-caches.ts';
 import { versionToObject } from './version.ts';
 import type { Freshness } from './freshness.ts';
+import { toFailure } from '../request/failure.ts';
 import { objectKey } from '../store/keys.ts';
 
 export interface ObjectPlace {
@@ -45,8 +46,8 @@ export function knownObjects(caches: KindCaches, freshness: Freshness): KnownObj
       ).catch((error: unknown) => {
         // Convert the error to an ApiError. Any other error in an authenticator results in a 401, and a valid
         // credential must not be rejected because the store is slow.
-        throw error instanceof ApiError
-          ? error
+        throw error instanceof ApiError || errorCodeOf(error) === 'ETCD_TOO_MANY_REQUESTS'
+          ? toFailure(error).error
           : serviceUnavailable(`the store did not answer: ${errorMessageOf(error)}`);
       });
     },

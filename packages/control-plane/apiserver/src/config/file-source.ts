@@ -5,6 +5,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
+import { machineCas } from '@flotilla/base/machine-cas';
 import { readTextFile } from '@flotilla/base/text-file';
 
 export type ManifestFiles = readonly { readonly name: string; readonly text: string }[];
@@ -13,16 +14,19 @@ export interface FileSource {
   readText(this: void, path: string): string;
   /** Returns the YAML and JSON files of a directory, sorted by name. */
   readManifests(directory: string): ManifestFiles;
+  readMachineCas(this: void): readonly string[];
 }
 
 /** The content of every file and directory that has been read, by path. It has keys, so it never goes to a disk. */
 export interface Reading {
   readonly texts: Map<string, string>;
   readonly directories: Map<string, ManifestFiles>;
+  machineCas?: readonly string[];
 }
 
 export const diskFiles: FileSource = {
   readText: (path) => readTextFile(path),
+  readMachineCas: () => machineCas(process.env),
   readManifests: (directory) =>
     readdirSync(directory, { withFileTypes: true })
       .filter((entry) => !entry.isDirectory() && /\.(?:ya?ml|json)$/iu.test(entry.name))
@@ -31,10 +35,12 @@ export const diskFiles: FileSource = {
       .map((name) => ({ name, text: readTextFile(join(directory, name)) })),
 };
 
-/** Returns a source that reads each path from the disk once, and the record that it fills. */
-export function recordFiles(): { readonly source: FileSource; readonly reading: Reading } {
+/** Returns a source that reads each path from the disk once, and a function that returns all that it has read. */
+export function recordFiles(): { readonly source: FileSource; readonly getReading: () => Reading } {
   const reading: Reading = { texts: new Map(), directories: new Map() };
-  return { source: readThrough(reading, diskFiles), reading };
+  const source = readThrough(reading, diskFiles);
+  // The machine's CAs are read at their first use, which may be in a worker.
+  return { source, getReading: () => ({ ...reading, machineCas: source.readMachineCas() }) };
 }
 
 /** Returns a source that has only the recorded files. */
@@ -42,10 +48,15 @@ export function replayFiles(reading: Reading): FileSource {
   const refuse = (path: string): never => {
     throw new OperatingError('INVALID_OPTIONS', `${path} is not in the configuration that the primary has read`);
   };
-  return readThrough(reading, { readText: refuse, readManifests: refuse });
+  return readThrough(reading, {
+    readText: refuse,
+    readManifests: refuse,
+    readMachineCas: () => refuse('the CA bundle'),
+  });
 }
 
-function readThrough({ texts, directories }: Reading, origin: FileSource): FileSource {
+function readThrough(reading: Reading, origin: FileSource): FileSource {
+  const { texts, directories } = reading;
   const once = <T>(known: Map<string, T>, path: string, read: () => T): T => {
     const content = known.get(path) ?? read();
     known.set(path, content);
@@ -54,5 +65,6 @@ function readThrough({ texts, directories }: Reading, origin: FileSource): FileS
   return {
     readText: (path) => once(texts, path, () => origin.readText(path)),
     readManifests: (directory) => once(directories, directory, () => origin.readManifests(directory)),
+    readMachineCas: () => (reading.machineCas ??= origin.readMachineCas()),
   };
 }

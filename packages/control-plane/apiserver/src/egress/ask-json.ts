@@ -8,7 +8,6 @@ import { parseJson } from '@flotilla/api';
 import {
   OperatingError,
   errorCodeOf,
-  dialTcp,
   errorMessageOf,
   systemClock,
   unlessAborted,
@@ -17,10 +16,12 @@ import {
   readBytes,
   stringifyExactJson,
 } from '@flotilla/base';
+import { bareHostname } from '@flotilla/base/http-proxy';
+import type { Outside } from './outside.ts';
 
 /** The TLS settings of a request. Certificates and keys are in PEM format. */
 export interface ClientTls {
-  /** The CA bundle that verifies the server's certificate. Default: the system's root CAs. */
+  /** The CA bundle that verifies the server's certificate. Default: the machine's CAs. */
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
@@ -43,7 +44,8 @@ export interface JsonQuestion {
   /** The request body, which is sent as JSON. */
   readonly body?: unknown;
   readonly tls?: ClientTls;
-  /** Opens the connection for the request. Default: a TCP connection to the host of the URL. */
+  readonly outside: Outside;
+  /** Opens the connection for the request. Default: to the host of the URL, through the machine's proxy. */
   readonly connect?: () => Promise<Duplex>;
   /**
    * Chooses a pool for the request. If a reused connection fails before the response begins, the request is sent once
@@ -62,10 +64,12 @@ const errorTextMaxLength = 2048;
 /** The error for a response with a non-2xx status code. Its message is the same as in Kubernetes. */
 class ErrorAnswer extends Error {
   readonly status: number;
+  readonly location: string | undefined;
 
-  constructor(status: number, body: string) {
+  constructor({ statusCode: status = 0, headers }: IncomingMessage, body: string) {
     super(rejectionText(status, body));
     this.status = status;
+    this.location = headers.location;
   }
 }
 
@@ -81,7 +85,21 @@ function rejectionText(status: number, body: string): string {
  * @throws OperatingError with Kubernetes' message if the request fails or times out. The code is `SERVER_IN_TROUBLE` if
  *   a retry may succeed, and `NO_ANSWER` otherwise.
  */
-export async function askJson(question: JsonQuestion): Promise<unknown> {
+export function askJson(question: JsonQuestion): Promise<unknown> {
+  return ask(question, parseJson);
+}
+
+/** Like `askJson`, but returns the response as text. */
+export function askText(question: JsonQuestion): Promise<string> {
+  return ask(question, String);
+}
+
+/** Returns the `Location` of the redirect that has made a request fail, or undefined for any other failure. */
+export function redirectOf({ cause }: Error): string | undefined {
+  return cause instanceof ErrorAnswer && [301, 302, 303, 307, 308].includes(cause.status) ? cause.location : undefined;
+}
+
+async function ask<T>(question: JsonQuestion, parse: (text: string) => T): Promise<T> {
   const { method, url, timeoutMs, choosePool } = question;
   const late = new AbortController();
   const timer = systemClock.after(timeoutMs, () => late.abort());
@@ -89,7 +107,7 @@ export async function askJson(question: JsonQuestion): Promise<unknown> {
     const answer = choosePool
       ? choosePool().then((pool) => askOverPool(question, pool, late.signal))
       : askOverNewConnection(question, late.signal);
-    return await unlessAborted(answer, late.signal);
+    return parse(await unlessAborted(answer, late.signal));
   } catch (error) {
     const cause = late.signal.aborted ? 'context deadline exceeded' : errorMessageOf(error);
     const verb = method === 'GET' ? 'Get' : 'Post';
@@ -100,7 +118,7 @@ export async function askJson(question: JsonQuestion): Promise<unknown> {
   }
 }
 
-async function askOverPool(question: JsonQuestion, pool: ConnectionPool, signal: AbortSignal): Promise<unknown> {
+async function askOverPool(question: JsonQuestion, pool: ConnectionPool, signal: AbortSignal): Promise<string> {
   const request = send(question, { agent: pool.agent, signal });
   let response: IncomingMessage;
   try {
@@ -111,16 +129,16 @@ async function askOverPool(question: JsonQuestion, pool: ConnectionPool, signal:
     if (!request.reusedSocket || signal.aborted) throw error;
     return await askOverNewConnection(question, signal);
   }
-  return await readJson(response, question);
+  return await readText(response, question);
 }
 
-async function askOverNewConnection(question: JsonQuestion, signal: AbortSignal): Promise<unknown> {
-  const { url, connect = () => dialTcp(addressOf(url)) } = question;
+async function askOverNewConnection(question: JsonQuestion, signal: AbortSignal): Promise<string> {
+  const { url, outside, connect = () => outside.dial(url) } = question;
   const plain = await connect();
   try {
     signal.throwIfAborted();
     const socket = url.protocol === 'http:' ? plain : secured(plain, question);
-    return await readJson(await receive(send(question, { createConnection: () => socket, signal })), question);
+    return await readText(await receive(send(question, { createConnection: () => socket, signal })), question);
   } finally {
     plain.destroy();
   }
@@ -131,27 +149,13 @@ function isPassing(error: unknown): boolean {
   return errorCodeOf(error) === 'ECONNRESET';
 }
 
-export function addressOf(url: URL): { readonly host: string; readonly port: number } {
-  return { host: hostOf(url), port: Number(url.port || (url.protocol === 'http:' ? 80 : 443)) };
-}
-
-/** Returns the host of a URL, without the brackets around an IPv6 address. */
-function hostOf(url: URL): string {
-  return url.hostname.replace(/^\[(.*)\]$/u, '$1');
-}
-
-function secured(plain: Duplex, { url, tls = {} }: JsonQuestion): Duplex {
-  const { ca, cert, key, serverName = hostOf(url), rejectUnauthorized = true } = tls;
+function secured(plain: Duplex, { url, outside, tls = {} }: JsonQuestion): Duplex {
+  const { serverName = bareHostname(url), rejectUnauthorized = true } = tls;
   const socket = connectTls({
+    secureContext: outside.secureContext(tls),
     socket: underHttps(plain),
     rejectUnauthorized,
-    // Like Go, trust any certificate in the CA bundle, because a webhook's bundle may contain only the webhook's own
-    // certificate and not its CA's.
-    allowPartialTrustChain: true,
     ...(isIP(serverName) === 0 ? { servername: serverName } : { host: serverName }),
-    ...(ca !== undefined && { ca }),
-    ...(cert !== undefined && { cert }),
-    ...(key !== undefined && { key }),
   });
   // Socket errors reach the caller through the request. This listener prevents a crash if the socket emits another
   // error after the request has ended.
@@ -177,12 +181,12 @@ function receive(request: ClientRequest): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => request.on('error', reject).once('response', resolve));
 }
 
-async function readJson(
+async function readText(
   response: IncomingMessage,
   { answerMaxBytes = defaultAnswerMaxBytes }: JsonQuestion,
-): Promise<unknown> {
+): Promise<string> {
   const answer = (await readBytes(response, answerMaxBytes)).toString();
   const status = response.statusCode ?? 0;
-  if (status < 200 || status > 299) throw new ErrorAnswer(status, answer.slice(0, errorTextMaxLength));
-  return parseJson(answer);
+  if (status < 200 || status > 299) throw new ErrorAnswer(response, answer.slice(0, errorTextMaxLength));
+  return answer;
 }

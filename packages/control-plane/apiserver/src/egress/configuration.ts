@@ -3,6 +3,8 @@
  * connects to the cluster network.
  */
 import { type OperatingError, errorMessageOf } from '@flotilla/base';
+import { bareHostname, effectivePort } from '@flotilla/base/http-proxy';
+import type { OutsideHttps } from '@flotilla/base/outside-https';
 import { list, mapping, oneOf, optional, text } from '@flotilla/base/schema';
 import type { FileSource } from '../config/file-source.ts';
 import { invalidConfiguration, readConfiguration } from '../config/files.ts';
@@ -46,7 +48,7 @@ const schema = mapping({
  * CONNECT proxy.
  * @throws OperatingError `INVALID_OPTIONS` if the file is unreadable or invalid.
  */
-export async function readEgress(path: string, source: FileSource): Promise<ClusterDial> {
+export async function readEgress(path: string, source: FileSource, https: OutsideHttps): Promise<ClusterDial> {
   const invalid = (message: string): OperatingError => invalidConfiguration(path, message);
   const { egressSelections } = await readConfiguration(path, schema, source);
   const connection = egressSelections[0]?.connection;
@@ -57,24 +59,23 @@ export async function readEgress(path: string, source: FileSource): Promise<Clus
   }
   if (uds) return dialThrough({ socketPath: uds.udsName });
   try {
-    return dialThrough(tcpProxy(tcp?.url ?? '', tcp?.tlsConfig, source));
+    return dialThrough(tcpProxy(tcp?.url ?? '', tcp?.tlsConfig, { source, https }));
   } catch (error) {
     throw invalid(errorMessageOf(error));
   }
 }
 
-function tcpProxy(address: string, files: TlsFiles | undefined, source: FileSource): ProxyAddress {
+function tcpProxy(
+  address: string,
+  files: TlsFiles | undefined,
+  { source, https }: { source: FileSource; https: OutsideHttps },
+): ProxyAddress {
   const url = new URL(address);
   const secure = url.protocol === 'https:';
   const [ca, cert, key] = [files?.caBundle, files?.clientCert, files?.clientKey].map((path) =>
     path ? source.readText(path) : undefined,
   );
   if (!secure && files) throw new Error('tlsConfig is for a URL that begins with https://');
-  return {
-    host: url.hostname.replace(/^\[|\]$/g, ''),
-    port: Number(url.port || (secure ? 443 : 80)),
-    tls: secure
-      ? { ...(ca !== undefined && { ca }), ...(cert !== undefined && { cert }), ...(key !== undefined && { key }) }
-      : undefined,
-  };
+  const secureContext = secure ? https.secureContext({ ca, cert, key }) : undefined;
+  return { host: bareHostname(url), port: effectivePort(url), secureContext };
 }

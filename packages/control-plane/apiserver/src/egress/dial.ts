@@ -5,6 +5,7 @@
 import { type ClientRequest, request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import type { Duplex } from 'node:stream';
+import type { SecureContext } from 'node:tls';
 import { type DialTarget, dialTcp, timeoutSignal } from '@flotilla/base';
 
 /** Opens a connection into the cluster network. Rejects if it cannot connect. */
@@ -14,7 +15,7 @@ export type ClusterDial = (target: DialTarget) => Promise<Duplex>;
  * Timeout for opening a TCP connection, the same as in Kubernetes. Without it, the kernel would keep trying for more
  * than two minutes.
  */
-const dialTimeoutMs = 30_000;
+export const dialTimeoutMs = 30_000;
 
 export const dialDirect: ClusterDial = (target) => {
   const signal = timeoutSignal(dialTimeoutMs);
@@ -24,20 +25,10 @@ export const dialDirect: ClusterDial = (target) => {
   });
 };
 
-/**
- * The TLS settings for connecting to the egress proxy, in PEM format. Without `ca`, the system's root CAs are used.
- * Without `cert`, no client certificate is sent.
- */
-export interface ProxyTls {
-  readonly ca?: string;
-  readonly cert?: string;
-  readonly key?: string;
-}
-
 /** The address at which a CONNECT proxy listens. */
 export type ProxyAddress =
   | { readonly socketPath: string }
-  | { readonly host: string; readonly port: number; readonly tls: ProxyTls | undefined };
+  | { readonly host: string; readonly port: number; readonly secureContext: SecureContext | undefined };
 
 export function dialThrough(proxy: ProxyAddress): ClusterDial {
   return ({ host, port }) =>
@@ -65,6 +56,7 @@ export function dialThrough(proxy: ProxyAddress): ClusterDial {
 function askProxy(proxy: ProxyAddress, path: string): ClientRequest {
   const common = { method: 'CONNECT', path, headers: { host: path }, agent: false } as const;
   if ('socketPath' in proxy) return httpRequest({ ...common, socketPath: proxy.socketPath });
-  const { host, port, tls } = proxy;
-  return tls ? httpsRequest({ ...common, ...tls, host, port }) : httpRequest({ ...common, host, port });
+  const { host, port, secureContext } = proxy;
+  const options = { ...common, host, port, secureContext };
+  return secureContext ? httpsRequest(options) : httpRequest(options);
 }

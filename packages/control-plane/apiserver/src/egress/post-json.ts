@@ -6,15 +6,17 @@
  */
 import type { Agent } from 'node:https';
 import type { admissionregistrationV1 as v1, Kind, KubeObject } from '@flotilla/api';
-import type { Clock, DialTarget } from '@flotilla/base';
-import { type ConnectionPool, addressOf, askJson } from './ask-json.ts';
-import { type ClusterDial, dialDirect } from './dial.ts';
+import type { Clock } from '@flotilla/base';
+import { type ConnectionPool, askJson } from './ask-json.ts';
+import type { ClusterDial } from './dial.ts';
+import type { Outside } from './outside.ts';
 import { secureAgent } from './secure-agent.ts';
 import { serviceAddress } from './service-address.ts';
 
 export interface WebhookNetwork {
   /** Connects to addresses in the cluster's network. */
   readonly dial: ClusterDial;
+  readonly outside: Outside;
   readonly reader: {
     get<T extends KubeObject>(kind: Kind<T>, name: string, namespace?: string): Promise<T | undefined>;
     list<T extends KubeObject>(kind: Kind<T>, namespace?: string): Promise<readonly T[]>;
@@ -42,7 +44,7 @@ export interface WebhookClient {
 /** A pool is replaced after this time, so that DNS names are resolved and certificates are verified again. */
 const poolLifeMs = 60_000;
 
-export function createWebhookClient(dialCluster: ClusterDial, clock: Clock): WebhookClient {
+export function createWebhookClient({ dial, outside }: Omit<WebhookNetwork, 'reader'>, clock: Clock): WebhookClient {
   const pools = new Map<string, ConnectionPool>();
   let isClosed = false;
   const openPool = (key: string, agent: Agent): ConnectionPool => {
@@ -66,9 +68,11 @@ export function createWebhookClient(dialCluster: ClusterDial, clock: Clock): Web
       const url = new URL(client.url ?? `https://${name}.${namespace}.svc:${port}${path}`);
       url.searchParams.set('timeout', `${timeoutSeconds}s`);
       const ca = Buffer.from(client.caBundle ?? '', 'base64').toString() || undefined;
-      const dial = isService ? dialCluster : dialDirect;
-      const chooseEndpoint = async (): Promise<DialTarget> =>
-        isService ? await serviceAddress(reader, { namespace, name, port }) : addressOf(url);
+      const chooseRoute = async () => {
+        if (!isService) return { endpoint: undefined, dial: () => outside.dial(url) };
+        const endpoint = await serviceAddress(reader, { namespace, name, port });
+        return { endpoint, dial: () => dial(endpoint) };
+      };
       return askJson({
         method: 'POST',
         url,
@@ -76,11 +80,15 @@ export function createWebhookClient(dialCluster: ClusterDial, clock: Clock): Web
         timeoutMs: timeoutSeconds * 1000,
         answerMaxBytes,
         tls: { ca },
-        connect: async () => dial(await chooseEndpoint()),
+        outside,
+        connect: async () => (await chooseRoute()).dial(),
         async choosePool() {
-          const endpoint = await chooseEndpoint();
-          const key = [isService, url.host, endpoint.host, endpoint.port, client.caBundle].join(' ');
-          return pools.get(key) ?? openPool(key, createAgent(ca, dial, endpoint));
+          const route = await chooseRoute();
+          const key = [url.host, route.endpoint?.host, route.endpoint?.port, client.caBundle].join(' ');
+          // Sessions are not resumed, because Node does not check the server's name in a resumed session.
+          return (
+            pools.get(key) ?? openPool(key, secureAgent({ ca, maxCachedSessions: 0 }, { dial: route.dial, outside }))
+          );
         },
       });
     },
@@ -89,9 +97,4 @@ export function createWebhookClient(dialCluster: ClusterDial, clock: Clock): Web
       for (const pool of pools.values()) pool.retire();
     },
   };
-}
-
-function createAgent(ca: string | undefined, dial: ClusterDial, endpoint: DialTarget): Agent {
-  // Sessions are not resumed, because Node does not check the server's name in a resumed session.
-  return secureAgent({ ca, maxCachedSessions: 0 }, () => dial(endpoint));
 }

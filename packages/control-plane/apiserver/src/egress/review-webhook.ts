@@ -6,6 +6,7 @@ import { type Clock, type Randomness, errorCodeOf, createBackoff, errorMessageOf
 import { type WebhookKubeconfig, loadWebhookKubeconfig } from '@flotilla/base/kubeconfig';
 import type { FlagFiles } from '../config/files.ts';
 import { askJson } from './ask-json.ts';
+import type { Outside } from './outside.ts';
 
 export const reviewVersions = ['v1', 'v1beta1'] as const;
 export type ReviewVersion = (typeof reviewVersions)[number];
@@ -23,7 +24,8 @@ export interface ReviewKind {
   readonly kind: 'TokenReview' | 'SubjectAccessReview';
 }
 
-export interface Waiting {
+export interface ReviewContext {
+  readonly outside: Outside;
   readonly clock: Clock;
   readonly randomness: Randomness;
 }
@@ -40,13 +42,17 @@ export type AskReview = (spec: unknown) => Promise<Readonly<Record<string, unkno
 export function reviewWebhook(
   { server, version, timeoutMs = defaultTimeoutMs }: ReviewWebhookSettings,
   { group, kind }: ReviewKind,
-  { clock, randomness }: Waiting,
+  { clock, randomness, outside }: ReviewContext,
 ): AskReview {
   const apiVersion = `${group}/${version}`;
+  const url = new URL(server.server);
+  const proxy = server.proxyUrl === undefined ? undefined : new URL(server.proxyUrl);
   const ask = (spec: unknown): Promise<unknown> =>
     askJson({
       method: 'POST',
-      url: new URL(server.server),
+      url,
+      outside,
+      connect: () => outside.dial(url, proxy),
       body: { kind, apiVersion, metadata: {}, spec, status: {} },
       tls: server.tls,
       ...(server.token !== undefined && { headers: { authorization: `Bearer ${server.token}` } }),
@@ -100,6 +106,9 @@ export async function webhookSettings(
   try {
     const server = await loadWebhookKubeconfig(file, source.readText);
     if (!URL.canParse(server.server)) throw new Error(`kubeconfig ${file}: its server must be a URL`);
+    const { proxyUrl } = server;
+    if (proxyUrl !== undefined && !(URL.canParse(proxyUrl) && /^https?:/u.test(proxyUrl)))
+      throw new Error(`kubeconfig ${file}: its proxy-url must begin with http:// or https://`);
     return { server, version };
   } catch (error) {
     problems.push(errorMessageOf(error));

@@ -1,15 +1,17 @@
 /** Creates an HTTPS agent for servers in the cluster network, which keeps connections open between requests. */
 import { Agent, type RequestOptions } from 'node:https';
 import { PassThrough } from 'node:stream';
-import { type ConnectionOptions, createSecureContext } from 'node:tls';
+import type { ConnectionOptions } from 'node:tls';
 import { underHttps } from '@flotilla/base';
 import type { ClusterDial } from './dial.ts';
+import type { Outside } from './outside.ts';
 
 /** An idle connection is closed after this time. Otherwise the server might close it just as a request is sent. */
 const idleMaxMs = 30_000;
 
 /** The TLS settings of the agent. Certificates and keys are in PEM format. */
 export interface AgentTls {
+  /** Default: the machine's CAs. */
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
@@ -21,17 +23,13 @@ export interface AgentTls {
   readonly maxCachedSessions?: number;
 }
 
-export function secureAgent(tls: AgentTls, dial: ClusterDial): Agent {
-  const { ca, cert, key, checkServerIdentity, rejectUnauthorized = true, maxCachedSessions = 100 } = tls;
+export function secureAgent(
+  tls: AgentTls,
+  { dial, outside }: { readonly dial: ClusterDial; readonly outside: Outside },
+): Agent {
+  const { checkServerIdentity, rejectUnauthorized = true, maxCachedSessions = 100 } = tls;
   const agent = new Agent({ keepAlive: true, timeout: idleMaxMs, rejectUnauthorized, maxCachedSessions });
-  // Create the TLS context once, because parsing keys and certificates costs more than the rest of a connection's
-  // setup.
-  const secureContext = createSecureContext({
-    ...(ca !== undefined && { ca }),
-    ...(cert !== undefined && { cert }),
-    ...(key !== undefined && { key }),
-    allowPartialTrustChain: true,
-  });
+  const secureContext = outside.secureContext(tls);
   const secure = agent.createConnection.bind(agent);
   agent.createConnection = (options, connected) => {
     dial({ host: options.host ?? '', port: Number(options.port) }).then(

@@ -1,4 +1,5 @@
 /** Decides from the load how many processes an API server should have. */
+import type { ResourceLimits } from '@flotilla/base';
 
 /** The interval at which the load is measured, unless the server is idle. */
 export const loadPeriodMs = 1_000;
@@ -10,12 +11,10 @@ const busyPeriods = 3;
 const calmLoad = 0.3;
 const calmPeriods = 60;
 const mostProcesses = 8;
-/** The memory that a worker's clients may hold, and its heap's room to grow. */
-const workerExtraBytes = 768 * 1024 ** 2;
+/** The memory that a process's clients may hold, and its heap's room to grow. */
+export const processExtraBytes = 768 * 1024 ** 2;
 
-export interface Capacity {
-  readonly cores: number;
-  readonly availableBytes: number;
+export interface Capacity extends ResourceLimits {
   /** The resident memory of the primary, whose caches a worker would copy. */
   readonly ownBytes: number;
 }
@@ -33,6 +32,12 @@ export interface Scaling {
 /** Half of the cores are left for the store, the controllers and the pods. */
 const maxProcessesFor = (cores: number): number => Math.max(1, Math.min(Math.floor(cores / 2), mostProcesses));
 
+/** What is free now is not enough under a memory limit, because the running processes may yet fill their budgets. */
+function hasRoomFor(count: number, { cores, availableBytes, memoryLimitBytes, ownBytes }: Capacity): boolean {
+  const isFree = availableBytes > 2 * ownBytes + processExtraBytes;
+  return count <= maxProcessesFor(cores) && isFree && count * (ownBytes + processExtraBytes) <= memoryLimitBytes;
+}
+
 const sumOf = (loads: readonly number[]): number => loads.reduce((sum, load) => sum + load, 0);
 
 export function createScaling(): Scaling {
@@ -49,9 +54,7 @@ export function createScaling(): Scaling {
       if (isCalm && recent.length === calmPeriods) return count - 1;
       if (busy < busyPeriods) return count;
       [busy, recent] = [0, []];
-      const { cores, availableBytes, ownBytes } = capacity();
-      const fits = count < maxProcessesFor(cores) && availableBytes > 2 * ownBytes + workerExtraBytes;
-      return fits ? count + 1 : count;
+      return hasRoomFor(count + 1, capacity()) ? count + 1 : count;
     },
     isSettled: () => busy === 0,
   };

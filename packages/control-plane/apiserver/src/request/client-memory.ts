@@ -11,6 +11,7 @@
  * A fifth of the budget is kept for queues and pieces, so that unread responses can't stop the watches.
  */
 import type { Clock, Timer } from '@flotilla/base';
+import { processExtraBytes } from '../processes/scaling.ts';
 import { nextStep } from './slices.ts';
 
 /** Amounts up to this size are not counted. They are less than the TLS connection itself costs. */
@@ -22,6 +23,12 @@ export const streamBufferBytes = 256 * 1024;
 const defaultMaxBytes = 320 * 1024 * 1024;
 const streamsShare = 1 / 5;
 const plentifulShare = 1 / 16;
+const leastMaxBytes = 32 * 1024 * 1024;
+
+/** Returns the budget of a process that may use this much memory. It shrinks if the usual one would not fit. */
+export function clientMemoryFor(limitBytes: number): number {
+  return Math.max(leastMaxBytes, Math.floor(defaultMaxBytes * Math.min(1, limitBytes / processExtraBytes)));
+}
 
 /** An amount of memory that its owner can be made to give up. */
 export interface Holding {

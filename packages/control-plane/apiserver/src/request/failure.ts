@@ -1,6 +1,13 @@
 /** Converts any thrown error into the Status that is returned to the client. */
 import { OperatingError } from '@flotilla/base';
-import { ApiError, internalError, requestEntityTooLarge, serviceUnavailable, timeout } from '@flotilla/api';
+import {
+  ApiError,
+  internalError,
+  requestEntityTooLarge,
+  serviceUnavailable,
+  timeout,
+  tooManyRequests,
+} from '@flotilla/api';
 
 /** Maps the error codes of the store client to API errors. All other codes become internal errors. */
 const storeErrors: Readonly<Record<string, (message: string) => ApiError>> = {
@@ -9,7 +16,7 @@ const storeErrors: Readonly<Record<string, (message: string) => ApiError>> = {
   ETCD_CANCELLED: () => timeout('request did not complete within the allotted timeout', 1),
   ETCD_UNAVAILABLE: serviceUnavailable,
   ETCD_NO_LEADER: serviceUnavailable,
-  ETCD_TOO_MANY_REQUESTS: serviceUnavailable,
+  ETCD_TOO_MANY_REQUESTS: (message) => tooManyRequests(message, 1),
   ETCD_REQUEST_TOO_LARGE: requestEntityTooLarge,
 };
 

@@ -27,7 +27,7 @@ export function electionIdentity({ user, impersonator }: Requester): string {
 
 export const anonymous: User = { name: 'system:anonymous', groups: ['system:unauthenticated'] };
 
-/** Every authenticated user is in this group. */
+/** Every authenticated user is in this group, unless its credential makes it anonymous. */
 const authenticatedGroup = 'system:authenticated';
 
 export function authenticatedUser(
@@ -35,7 +35,9 @@ export function authenticatedUser(
   groups: readonly string[],
   more: Pick<User, 'uid' | 'extra'> = {},
 ): User {
-  return { name, groups: groups.includes(authenticatedGroup) ? groups : [...groups, authenticatedGroup], ...more };
+  const isSettled =
+    name === anonymous.name || groups.some((group) => group === authenticatedGroup || anonymous.groups.includes(group));
+  return { name, groups: isSettled ? groups : [...groups, authenticatedGroup], ...more };
 }
 
 // Kubelets are the users `system:node:NAME` in the group `system:nodes`.

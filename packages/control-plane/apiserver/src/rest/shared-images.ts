@@ -5,6 +5,7 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { tooManyRequests } from '@flotilla/api';
 import { errorCodeOf } from '@flotilla/base';
 import type { Exchange, StreamAnswer } from '../http/exchange.ts';
 import { plainFailure } from '../request/failure.ts';
@@ -35,7 +36,7 @@ export function sharedImagesHandler(directory: string): (exchange: Exchange) => 
     const path = hex && join(directory, 'blobs/sha256', hex);
     const size = path && (await sizeOf(path));
     if (!path || typeof size !== 'number') throw plainFailure(404, 'this server has no such blob');
-    if (downloads >= maxDownloads) throw plainFailure(429, 'too many downloads of images');
+    if (downloads >= maxDownloads) throw tooManyRequests('too many downloads of images', 1);
     const asked = Number(/^bytes=(\d+)-$/.exec(String(request.headers['range']))?.[1] ?? 0);
     const start = asked < size ? asked : 0;
     const range = start > 0 && { 'content-range': `bytes ${start}-${size - 1}/${size}` };

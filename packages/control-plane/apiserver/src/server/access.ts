@@ -2,6 +2,7 @@
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import { type FrontProxies, type FrontProxySettings, frontProxies } from '@flotilla/wire';
 import type { KindCaches } from '../cache/kind-caches.ts';
+import type { Outside } from '../egress/outside.ts';
 import type { Answer, Exchange } from '../http/exchange.ts';
 import type { Freshness } from '../cache/freshness.ts';
 import type { Revocations } from '../cache/revocations.ts';
@@ -67,6 +68,7 @@ export interface AccessDependencies {
   readonly caches: KindCaches;
   readonly freshness: Freshness;
   readonly revocations: Revocations;
+  readonly outside: Outside;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger;
@@ -104,7 +106,7 @@ export interface Access {
  */
 export function createAccess(options: AccessOptions, dependencies: AccessDependencies): Access {
   const { tokenFile, serviceAccounts: settings, anonymousAuth = true } = options;
-  const { caches, freshness, revocations, clock, randomness, logger, address } = dependencies;
+  const { caches, freshness, revocations, outside, clock, randomness, logger, address } = dependencies;
   const objects = knownObjects(caches, freshness);
   const accounts = settings && { settings, keys: readAccountKeys(settings) };
   const audiences = options.apiAudiences ?? settings?.issuers ?? [];
@@ -114,6 +116,7 @@ export function createAccess(options: AccessOptions, dependencies: AccessDepende
   const modes = authorizationModes(options.authorizers ?? [{ mode: 'Node' }, { mode: 'RBAC' }], {
     caches,
     objects,
+    outside,
     clock,
     randomness,
     logger,
@@ -140,8 +143,8 @@ export function createAccess(options: AccessOptions, dependencies: AccessDepende
         ...(options.serverKeys ? [forThisServer(audiences, serverTokenUsers(objects, clock))] : []),
         // OIDC comes after ServiceAccount tokens, because a token with an unknown signature makes the OIDC
         // authenticator fetch the provider's keys.
-        ...(options.oidc ?? []).map((provider) => forThisServer(audiences, idTokens(provider, clock))),
-        ...(options.tokenWebhook ? [reviewedTokens(options.tokenWebhook, audiences, { clock, randomness })] : []),
+        ...(options.oidc ?? []).map((provider) => forThisServer(audiences, idTokens(provider, dependencies))),
+        ...(options.tokenWebhook ? [reviewedTokens(options.tokenWebhook, audiences, dependencies)] : []),
       ],
       audiences,
       anonymousAuth,

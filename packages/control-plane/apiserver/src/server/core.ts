@@ -22,6 +22,7 @@ import {
   systemRandomness,
 } from '@flotilla/base';
 import { Metrics } from '@flotilla/base/metrics';
+import { createOutsideHttps } from '@flotilla/base/outside-https';
 import { type EtcdClient, createEtcdClient } from '@flotilla/store-client';
 import { type Admission, admissionChain } from '../admission/admission.ts';
 import { clusterReaders } from '../admission/cluster-reader.ts';
@@ -39,6 +40,7 @@ import { versionToObject } from '../cache/version.ts';
 import { type CustomResources, serveCustomResources } from '../custom/custom-resources.ts';
 import { conversionAnswerMaxBytes } from '../custom/webhook-conversion.ts';
 import { type ClusterDial, dialDirect } from '../egress/dial.ts';
+import { type Outside, reachOutside } from '../egress/outside.ts';
 import { type WebhookClient, createWebhookClient } from '../egress/post-json.ts';
 import { type DeployedSecrets, createDeployedSecrets } from '../encryption/deployed-secrets.ts';
 import { encryptingClient } from '../encryption/encrypting-client.ts';
@@ -64,6 +66,7 @@ interface Settings {
   readonly serviceRanges: readonly AddressRange[];
   readonly requestTimeoutMs: number;
   readonly dial: ClusterDial;
+  readonly outside: Outside;
   readonly webhookClient: WebhookClient;
   readonly clock: Clock;
   readonly randomness: Randomness;
@@ -149,13 +152,20 @@ export function startCore(options: ApiServerOptions, address: () => string): Cor
 }
 
 function settingsOf(options: ApiServerOptions): Settings {
-  const { dialCluster: dial = dialDirect, clock = systemClock } = options;
+  const {
+    dialCluster: dial = dialDirect,
+    clock = systemClock,
+    outsideHttps = createOutsideHttps(process.env),
+  } = options;
+  const serviceRanges = options.serviceClusterIpRange === undefined ? [] : addressRanges(options.serviceClusterIpRange);
+  const outside = reachOutside(outsideHttps, options.serviceClusterIpRange?.split(',') ?? []);
   return {
     kinds: options.kinds ?? liveKinds(builtinKinds),
-    serviceRanges: options.serviceClusterIpRange === undefined ? [] : addressRanges(options.serviceClusterIpRange),
+    serviceRanges,
     requestTimeoutMs: options.requestTimeoutMs ?? 60_000,
     dial,
-    webhookClient: createWebhookClient(dial, clock),
+    outside,
+    webhookClient: createWebhookClient({ dial, outside }, clock),
     clock,
     randomness: options.randomness ?? systemRandomness,
     logger: options.logger ?? silentLogger,
@@ -305,7 +315,7 @@ function startExtensions(options: ApiServerOptions, parts: Omit<Core, keyof Exte
   const reader = clusterReaders(({ kind }) => caches.of(kind.resource), parts).open(tasks.signal);
   const context = systemContext(tasks.signal);
   const certificate = options.proxyCertificate ?? { cert: undefined, key: undefined };
-  const network = { dial, reader, certificate, frontProxy: options.frontProxy };
+  const network = { dial, outside: parts.outside, reader, certificate, frontProxy: options.frontProxy };
   const aggregation = createAggregatedApis({
     registry,
     storeWatch,

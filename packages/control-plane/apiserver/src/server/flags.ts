@@ -1,6 +1,7 @@
 /** The API server's flags: the supported subset of kube-apiserver's, under the same names. */
 import { isIPv6 } from 'node:net';
-import { OperatingError, type OptionTable, type OptionValues } from '@flotilla/base';
+import { OperatingError, type OptionTable, type OptionValues, readResourceLimits } from '@flotilla/base';
+import { createOutsideHttps } from '@flotilla/base/outside-https';
 import { readPluginSettings } from '../admission/plugins/configuration.ts';
 import { readAuditPolicy } from '../audit/policy.ts';
 import { accessOptionTable, accessOptions } from './access-flags.ts';
@@ -8,6 +9,7 @@ import { readEgress } from '../egress/configuration.ts';
 import { type FileSource, diskFiles } from '../config/file-source.ts';
 import { flagFiles } from '../config/files.ts';
 import { processesMax } from '../processes/shared-marks.ts';
+import { clientMemoryFor } from '../request/client-memory.ts';
 import { defaultAddressTypes } from '../subresources/kubelet-access.ts';
 import type { ApiServerOptions } from './options.ts';
 
@@ -235,7 +237,9 @@ export async function apiServerOptions(
   const etcdCa = read('etcd-cafile');
   const etcdCert = read('etcd-certfile');
   const etcdKey = read('etcd-keyfile');
+  const outsideHttps = createOutsideHttps(process.env, source.readMachineCas);
   const options: ApiServerOptions = {
+    outsideHttps,
     etcdServers: flags['etcd-servers'],
     etcdPrefersFirst: flags['etcd-prefer-first'],
     ...(etcdCa !== undefined && {
@@ -261,7 +265,7 @@ export async function apiServerOptions(
     kubeletAddressTypes: flags['kubelet-preferred-address-types'],
     proxyCertificate: { cert: read('proxy-client-cert-file'), key: read('proxy-client-key-file') },
     ...(address !== undefined && { advertised: { address, port: flags['advertise-port'] ?? flags['secure-port'] } }),
-    ...(egressFile !== undefined && { dialCluster: await readEgress(egressFile, source) }),
+    ...(egressFile !== undefined && { dialCluster: await readEgress(egressFile, source, outsideHttps) }),
     serviceClusterIpRange: flags['service-cluster-ip-range'],
     serviceNodePortRange: flags['service-node-port-range'],
     admissionPlugins: {
@@ -275,6 +279,7 @@ export async function apiServerOptions(
     },
     maxRequestsInFlight: flags['max-requests-inflight'],
     maxMutatingRequestsInFlight: flags['max-mutating-requests-inflight'],
+    clientMemoryBytes: clientMemoryFor(readResourceLimits().memoryLimitBytes / (flags.processes ?? 1)),
     sharedImagesDirectory: flags['shared-images-dir'],
     requestTimeoutMs: flags['request-timeout'] * 1_000,
   };

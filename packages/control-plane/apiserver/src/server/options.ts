@@ -2,6 +2,7 @@
 import type { LiveKinds, StatusReport } from '@flotilla/api';
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { FlagValues } from '@flotilla/base/metrics';
+import type { OutsideHttps } from '@flotilla/base/outside-https';
 import type { ChannelTls } from '@flotilla/wire';
 import type { PluginSettings } from '../admission/plugins/configuration.ts';
 import type { PluginChoice } from '../admission/plugins/order.ts';
@@ -53,6 +54,8 @@ export interface ApiServerOptions extends AccessOptions {
   readonly proxyCertificate?: ProxyCertificate;
   /** Dials addresses in the cluster network. Default: a direct TCP connection. */
   readonly dialCluster?: ClusterDial;
+  /** The CAs and the proxy for webhooks and OIDC providers. Default: those of this process's environment. */
+  readonly outsideHttps?: OutsideHttps;
   /** The Service CIDR, or two for dual-stack. Without one, Services get no cluster IPs. */
   readonly serviceClusterIpRange?: string | undefined;
   /** The port range for NodePort Services. Default: 30000-32767. */

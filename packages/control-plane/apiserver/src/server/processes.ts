@@ -1,8 +1,7 @@
 /** Starts an API server as the primary of its processes, or as one of the workers. */
 import { statSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
 import type { StatusReport } from '@flotilla/api';
-import { type Logger, endAfter, endAll, silentLogger, systemRandomness } from '@flotilla/base';
+import { type Logger, endAfter, endAll, readResourceLimits, silentLogger, systemRandomness } from '@flotilla/base';
 import {
   type DaemonContext,
   createProcessCalls,
@@ -22,8 +21,8 @@ export interface WorkerPlan {
   /** The script that runs `apiserver`. */
   readonly command: string;
   readonly flags: object;
-  /** The configuration that this process has read, which is the only one that a worker gets. */
-  readonly reading: Reading;
+  /** Returns the configuration that this process has read, which is the only one that a worker gets. */
+  readonly getReading: () => Reading;
   /** Throws if a worker would not run the same program as this process. */
   readonly assertSameProgram: () => void;
   readonly fixedSize: number | undefined;
@@ -50,7 +49,7 @@ export async function startPrimary(
   const stopping = new AbortController();
   const startWorker = (number: number): WorkerProcess => {
     const own: PrimaryFunctions = {
-      reading: () => ({ reading: plan.reading, number }),
+      reading: () => ({ reading: plan.getReading(), number }),
       metrics: () => primary.metrics(),
       writeAuditBatch: (lines) => server.member.auditLog?.writeBatch(lines),
       rotateAuditLog: () => server.member.auditLog?.rotate(),
@@ -63,11 +62,7 @@ export async function startPrimary(
     fixedSize: plan.fixedSize,
     startWorker,
     measureLoad: createLoadMeter(),
-    capacity: () => ({
-      cores: availableParallelism(),
-      availableBytes: process.availableMemory(),
-      ownBytes: process.memoryUsage.rss(),
-    }),
+    capacity: () => ({ ...readResourceLimits(), ownBytes: process.memoryUsage.rss() }),
     clock: context.clock,
     logger,
   });

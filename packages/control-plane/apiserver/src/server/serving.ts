@@ -152,10 +152,10 @@ function createFilters({ access, flow, metrics, clock }: Core, { audit }: ApiSer
 }
 
 function openSubresources(core: Core, options: ApiServerOptions): { readonly dispatch: Dispatch; close(): void } {
-  const { registry, dial, clock, randomness, logger } = core;
+  const { registry, dial, outside, clock, randomness, logger } = core;
   const { authenticator, authorizer, accounts, nodeKeys } = core.access;
   const tls = { ...options.kubeletTls, checkServerIdentity: nodeKeys?.checkKubelet };
-  const kubelets = createKubeletAccess(registry, { tls, dial, addressTypes: options.kubeletAddressTypes });
+  const kubelets = createKubeletAccess(registry, { tls, dial, outside, addressTypes: options.kubeletAddressTypes });
   const onLoopback = isLoopbackAddress(options.serviceClusterIpRange?.split('/')[0] ?? '0.0.0.0');
   const proxies = createProxies(registry, { kubelets, dial, proxiedAddress: proxiedAddress({ onLoopback }) });
   const { audiences } = authenticator;

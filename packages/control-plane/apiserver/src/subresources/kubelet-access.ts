@@ -7,6 +7,7 @@ import { type Agent, request as httpsRequest } from 'node:https';
 import { type Node, type Pod, badRequest, internalError, notFound, serviceUnavailable } from '@flotilla/api';
 import { errorMessageOf } from '@flotilla/base';
 import type { ClusterDial } from '../egress/dial.ts';
+import type { Outside } from '../egress/outside.ts';
 import { type AgentTls, secureAgent } from '../egress/secure-agent.ts';
 import { sendRequest } from '../egress/send-request.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -52,6 +53,7 @@ export interface KubeletAddress {
 export interface KubeletAccessOptions {
   readonly tls: AgentTls;
   readonly dial: ClusterDial;
+  readonly outside: Outside;
   /** The node address types that are used to reach kubelets, in order of preference. */
   readonly addressTypes?: readonly string[] | undefined;
 }
@@ -61,11 +63,14 @@ const defaultKubeletPort = 10_250;
 
 export function createKubeletAccess(
   registry: Registry,
-  { tls, dial, addressTypes = defaultAddressTypes }: KubeletAccessOptions,
+  { tls, dial, outside, addressTypes = defaultAddressTypes }: KubeletAccessOptions,
 ): KubeletAccess {
   // Disable TLS session caching, because kubelets do not resume sessions and offering one costs more than a
   // millisecond.
-  const agent = secureAgent({ ...tls, rejectUnauthorized: tls.ca !== undefined, maxCachedSessions: 0 }, dial);
+  const agent = secureAgent(
+    { ...tls, rejectUnauthorized: tls.ca !== undefined, maxCachedSessions: 0 },
+    { dial, outside },
+  );
   let isClosed = false;
   return {
     agent,

@@ -146,7 +146,7 @@ function attributesOf({ resourceAttributes: asked, nonResourceAttributes: path }
 
 /** Converts a user to the `UserInfo` form that review responses contain. */
 function userInfo({ name: username, uid, groups, extra }: User): UserInfo {
-  return { username, ...(uid !== undefined && { uid }), groups, ...(extra && { extra }) };
+  return { ...(username !== '' && { username }), ...(uid !== undefined && { uid }), groups, ...(extra && { extra }) };
 }
 
 export function reviewHandlers({ authenticator, authorizer, clock }: ReviewOptions): SubresourceHandlers {

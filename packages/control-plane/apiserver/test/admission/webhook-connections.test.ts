@@ -8,6 +8,7 @@ import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { createWebhookClient } from '../../dist/egress/post-json.js';
 import { createAuthority } from '../support/certificates.ts';
+import { outside } from '../support/outside.ts';
 
 const [authority, stranger] = await Promise.all([createAuthority(), createAuthority()]);
 const identity = await authority.server([{ type: 'dns', value: 'hook.default.svc' }]);
@@ -22,10 +23,11 @@ async function open(t: Test) {
   await once(server.on('secureConnection', (socket) => sockets.push(socket)).listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
   const [dialed, clock] = [[] as string[], createManualClock()];
-  const client = createWebhookClient(({ host }) => {
+  const dial = ({ host }: { readonly host: string }) => {
     dialed.push(host);
     return dialTcp({ host: '127.0.0.1', port });
-  }, clock);
+  };
+  const client = createWebhookClient({ dial, outside }, clock);
   t.teardown(() => {
     client.close();
     server.close().closeAllConnections();

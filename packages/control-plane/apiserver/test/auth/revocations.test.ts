@@ -97,12 +97,16 @@ const cases: Readonly<Record<string, () => Promise<Access>>> = {
       revoke: () => admin.create('/api/v1/namespaces/kube-system/configmaps', { metadata: revokedNodeKeys, data }),
     };
   },
-  "a namespace's stricter Pod Security level": async () => {
+  'a new admission policy': async () => {
     const client = cluster.client(cluster.admin, lagging);
-    const labels = { 'pod-security.kubernetes.io/enforce': 'restricted' };
+    const [path, metadata] = ['/apis/admissionregistration.k8s.io/v1/validatingadmission', { name: 'no-pods' }];
+    const resourceRules = [{ apiGroups: [''], apiVersions: ['v1'], operations: ['CREATE'], resources: ['pods'] }];
+    const validations = [{ expression: 'false', reason: 'Forbidden' }];
+    await admin.create(`${path}policies`, { metadata, spec: { matchConstraints: { resourceRules }, validations } });
+    const spec = { policyName: metadata.name, validationActions: ['Deny'] };
     return {
-      use: () => client.create(`${pods}?dryRun=All`, pod('lax')),
-      revoke: () => admin.patch('/api/v1/namespaces/default', { metadata: { labels } }),
+      use: () => client.create(`${pods}?dryRun=All`, pod('unwanted')),
+      revoke: () => admin.create(`${path}policybindings`, { metadata, spec }),
     };
   },
 };

@@ -9,6 +9,7 @@ import { sendAnswer } from '@flotilla/wire/test/support/hostile-server';
 import t, { type Test } from 'tap';
 import { askJson } from '../../dist/egress/ask-json.js';
 import { sendRequest } from '../../dist/egress/send-request.js';
+import { outside } from '../support/outside.ts';
 
 async function serve(t: Test, opening: string | Buffer, repeated?: string): Promise<URL> {
   const answer = { opening: Buffer.from(opening), ...(repeated !== undefined && { repeated: Buffer.from(repeated) }) };
@@ -20,7 +21,7 @@ async function serve(t: Test, opening: string | Buffer, repeated?: string): Prom
   return new URL(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
 }
 
-const ask = (url: URL): Promise<unknown> => askJson({ method: 'GET', url, timeoutMs: 3_600_000 });
+const ask = (url: URL): Promise<unknown> => askJson({ method: 'GET', url, outside, timeoutMs: 3_600_000 });
 const hints = 'HTTP/1.1 103 Early Hints\r\n\r\n';
 const ok = 'HTTP/1.1 200 OK\r\n';
 

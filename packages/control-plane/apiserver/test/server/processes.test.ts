@@ -13,7 +13,13 @@ import { rememberProgram } from '../../dist/server/processes.js';
 
 const gibibyte = 1024 ** 3;
 
-async function startPrimary({ cores = 8, availableBytes = 16 * gibibyte, fixedSize = 0, firstEnds = '' } = {}) {
+async function startPrimary({
+  cores = 8,
+  availableBytes = 16 * gibibyte,
+  memoryLimitBytes = Infinity,
+  fixedSize = 0,
+  firstEnds = '',
+} = {}) {
   const clock = createManualClock();
   const machine = { load: 0, workersHang: false };
   const workers: { state: WorkerProcess['state']; connections: number; shed: string[]; size: number }[] = [];
@@ -43,7 +49,7 @@ async function startPrimary({ cores = 8, availableBytes = 16 * gibibyte, fixedSi
     fixedSize: fixedSize || undefined,
     startWorker,
     measureLoad: () => machine.load,
-    capacity: () => ({ cores, availableBytes, ownBytes: gibibyte }),
+    capacity: () => ({ cores, availableBytes, memoryLimitBytes, ownBytes: gibibyte }),
     clock,
     logger: silentLogger,
   });
@@ -68,10 +74,14 @@ async function startPrimary({ cores = 8, availableBytes = 16 * gibibyte, fixedSi
 
 t.test('a busy API server adds processes up to what its cores and memory allow', async (t) => {
   for (const [machine, size] of [
-    [{ cores: 2 }, 1],
-    [{ cores: 8 }, 4],
-    [{ cores: 96 }, 8],
-    [{ availableBytes: 2 * gibibyte }, 1],
+    [{ cores: 3.9 }, 1],
+    [{ cores: 4 }, 2],
+    [{ cores: 15 }, 7],
+    [{ cores: 18 }, 8],
+    [{ availableBytes: 2.75 * gibibyte }, 1],
+    [{ availableBytes: 2.75 * gibibyte + 1 }, 4],
+    [{ memoryLimitBytes: 3.5 * gibibyte - 1 }, 1],
+    [{ memoryLimitBytes: 3.5 * gibibyte }, 2],
   ] as const) {
     const { primary, workers, run } = await startPrimary(machine);
     await run(0.9, 60);

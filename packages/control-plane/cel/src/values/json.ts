@@ -60,6 +60,13 @@ export function jsonObject(json: JsonObject, fields: ReadonlyMap<string, Read>):
   };
 }
 
+/** Like `readAny`, but every number is a double, as in the claims of a token. */
+export function readAnyWithDoubles(json: unknown): Value {
+  if (Array.isArray(json)) return jsonList(json, readAnyWithDoubles);
+  if (isRecord(json)) return jsonMap(json, readAnyWithDoubles);
+  return typeof json === 'number' ? json : readAny(json);
+}
+
 /** Converts JSON without a schema to a CEL value. */
 export function readAny(json: unknown): Value {
   if (typeof json === 'number') return Number.isSafeInteger(json) ? BigInt(json) : json;

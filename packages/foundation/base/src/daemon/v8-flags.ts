@@ -24,9 +24,10 @@
  * each young generation collection, so that collection must then not use the low-priority threads.
  */
 import { readFileSync, readdirSync } from 'node:fs';
-import { getPriority, setPriority, totalmem } from 'node:os';
+import { getPriority, setPriority } from 'node:os';
 import { PerformanceObserver, constants, performance } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { readResourceLimits } from '../limits/cgroup-limits.ts';
 import { freeSpentBuffers } from '../net/spent-buffers.ts';
 
 const v8Major = Number.parseInt(process.versions.v8, 10);
@@ -96,7 +97,7 @@ export function tuneForScheduler(): void {
  * throughput. In a cluster it shares the machine with many processes, and is tuned like an API server.
  */
 export function tuneForStore(): void {
-  limitSpentBuffers(freeSpentBuffers);
+  limitSpentBuffers(freeSpentBuffers, readResourceLimits().memoryLimitBytes);
   if (process.env[clusterVariable] !== undefined) return tuneForServer();
   tuneForLatency();
   setFlags(`--heap-growing-percent=${growthPercent.most}`);
@@ -107,9 +108,8 @@ export function tuneForStore(): void {
  * Under a cgroup's memory limit, frees unreachable Buffers whenever they may have grown to a sixteenth of that limit. V8
  * sizes only its heap by the limit, and lets 150 MiB of such Buffers pile up in a busy member.
  */
-export function limitSpentBuffers(free: () => void): void {
-  const limitBytes = process.constrainedMemory();
-  if (!limitBytes || limitBytes >= totalmem()) return;
+export function limitSpentBuffers(free: () => void, limitBytes: number): void {
+  if (limitBytes === Infinity) return;
   let leastBytes = Infinity;
   new PerformanceObserver(() => {
     const bytes = getHeapStatistics().external_memory;

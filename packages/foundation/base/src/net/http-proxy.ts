@@ -34,7 +34,7 @@ export function proxyFor(url: URL, env: Environment): URL | undefined {
  * Returns true if a `NO_PROXY` entry matches the URL. `example.com` matches that domain and its subdomains, and
  * `.example.com` only the subdomains.
  */
-function covers(exception: string, url: URL): boolean {
+export function covers(exception: string, url: URL): boolean {
   const host = bareHostname(url);
   if (exception === '*' || exception === host) return true;
   const range = parseIpRange(exception);

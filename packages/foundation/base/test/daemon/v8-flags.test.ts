@@ -12,12 +12,11 @@ const { NODE_PERFORMANCE_GC_MAJOR: major, NODE_PERFORMANCE_GC_MINOR: minor } = h
 
 /** Loads the module on a simulated V8, whose `heap` the test sets in MiB. */
 async function simulateV8(t: Test, version: number, env: NodeJS.ProcessEnv = {}) {
-  const [flags, heap] = [[] as string[], { live: 12, buffers: 0, young: 2, nowMs: 0, limit: 0 }];
+  const [flags, heap] = [[] as string[], { live: 12, buffers: 0, young: 2, nowMs: 0 }];
   const observers: ((list: object) => void)[] = [];
   t.teardown(syncBuiltinESMExports);
   override(t, process, 'versions', { ...process.versions, v8: `${version}.0` });
   override(t, process, 'env', env);
-  override(t, process, 'constrainedMemory', () => heap.limit * mebibyte);
   override(t, os, 'setPriority', () => undefined);
   override(t, v8, 'setFlagsFromString', (flag: string) => flags.push(flag));
   override(t, v8, 'getHeapStatistics', () => ({
@@ -103,8 +102,7 @@ void t.test("a standalone store's semi-spaces stop growing at 16 MiB, however mu
 void t.test('under a memory limit, a store collects garbage when its Buffers grow by a sixteenth of it', async (t) => {
   const { tuning, heap, collect } = await simulateV8(t, 13);
   const collectedAt: number[] = [];
-  heap.limit = 512;
-  tuning.limitSpentBuffers(() => void collectedAt.push(heap.buffers));
+  tuning.limitSpentBuffers(() => void collectedAt.push(heap.buffers), 512 * mebibyte);
   for (const buffers of [100, 131, 132, 163, 50, 82]) {
     heap.buffers = buffers;
     collect(minor);

@@ -46,7 +46,7 @@ export function decompress(bytes: Buffer, { encoding, maxBytes, socket }: Decomp
   budgets.set(socket, budget);
   if (!budget.take(0)) {
     const text = 'grpc: too many highly compressed messages on this connection; send them more slowly or uncompressed';
-    throw new RpcError(StatusCode.RESOURCE_EXHAUSTED, text);
+    throw new RpcError(StatusCode.UNAVAILABLE, text);
   }
   try {
     const maxOutputLength = Math.min(maxBytes, largestMessageBytes);

@@ -117,8 +117,7 @@ export class Requests<Route> implements StreamOwner {
   #dropHeld(): void {
     for (const stream of this.heldBytes > 0 ? this.#streams.values() : []) {
       if (stream.heldBytes === 0) continue;
-      const hasBegun = stream.remoteEnded || stream.receiver?.takesStream === true;
-      stream.reset(hasBegun ? ErrorCode.INTERNAL_ERROR : ErrorCode.REFUSED_STREAM);
+      stream.reset(hasBegun(stream) ? ErrorCode.INTERNAL_ERROR : ErrorCode.REFUSED_STREAM);
       this.#end(stream);
     }
     this.#account?.set(0);
@@ -152,7 +151,7 @@ export class Requests<Route> implements StreamOwner {
   endStale(maxLooks: number): void {
     const standstills = new Map<Http2Stream, StallCounter>();
     for (const stream of this.#streams.values()) {
-      const isIncomplete = !stream.remoteEnded && stream.receiver?.takesStream !== true;
+      const isIncomplete = !hasBegun(stream);
       if (!isIncomplete && stream.queuedBytes === 0) continue;
       const standstill = this.#standstills.get(stream) ?? new StallCounter();
       standstills.set(stream, standstill);
@@ -205,7 +204,8 @@ export class Requests<Route> implements StreamOwner {
     if (ends) stream.remoteEnded = true;
     if (length > 0) stream.receiver?.onData(bytes, start, end);
     if (ends) this.#endRemote(stream);
-    else if (this.heldBytes > this.#limits.maxHeldBytes) this.#fail(stream, ErrorCode.ENHANCE_YOUR_CALM);
+    else if (this.heldBytes > this.#limits.maxHeldBytes)
+      this.#fail(stream, hasBegun(stream) ? ErrorCode.ENHANCE_YOUR_CALM : ErrorCode.REFUSED_STREAM);
   }
 
   /** Charges a DATA frame's padding to the stream's flow-control window, and immediately marks it as consumed. */
@@ -264,7 +264,7 @@ export class Requests<Route> implements StreamOwner {
     // memory as long as the stream.
     stream.hold(Math.max(0, block.listBytes - freeHeaderListBytes));
     if (this.heldBytes > this.#limits.maxHeldBytes && stream.heldBytes > 0) {
-      return this.#fail(stream, ErrorCode.ENHANCE_YOUR_CALM);
+      return this.#fail(stream, ErrorCode.REFUSED_STREAM);
     }
     block.reading ??= this.#readHead(block);
     const { head, route } = block.reading;
@@ -333,4 +333,9 @@ export class Requests<Route> implements StreamOwner {
   #isIdle(streamId: number): boolean {
     return streamId > this.lastStreamId || streamId % 2 === 0;
   }
+}
+
+/** Returns true if the handler may have acted on the request. Until then, a client can safely send it again. */
+function hasBegun(stream: Http2Stream): boolean {
+  return stream.remoteEnded || stream.receiver?.takesStream === true;
 }

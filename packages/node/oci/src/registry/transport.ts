@@ -6,11 +6,9 @@
  * check runs wherever the name is resolved and dialed: in this process, or in a local cluster's gateway. The gateway is
  * a CONNECT proxy that the nodes use because they have no route to registries.
  */
-import { once } from 'node:events';
 import type { IncomingHttpHeaders } from 'node:http';
-import { type Socket, connect, isIP } from 'node:net';
+import { type Socket, connect } from 'node:net';
 import type { Readable } from 'node:stream';
-import { type SecureContext, connect as connectTls, createSecureContext } from 'node:tls';
 import {
   type Clock,
   type DialOptions,
@@ -38,7 +36,7 @@ import {
   proxyFor,
   proxyHeaders,
 } from '@flotilla/base/http-proxy';
-import { machineCas } from '@flotilla/base/machine-cas';
+import { type OutsideTls, createOutsideHttps } from '@flotilla/base/outside-https';
 import { type Response, retryAfterMs } from './responses.ts';
 import type { RegistryTls } from './settings.ts';
 
@@ -225,8 +223,7 @@ export function createTransport(options: TransportOptions): Transport {
 
 /** Returns a function that connects to the origin of a URL. */
 function createConnector({ tlsOf, gatewaySocket, env }: TransportOptions) {
-  /** Caches TLS contexts by their settings, because reading the machine's CAs takes 50 ms. */
-  const contexts = new Map<string, SecureContext>();
+  const outside = createOutsideHttps(env);
 
   const dial = (url: URL, reach: Reach, signal: AbortSignal): Promise<Socket> => {
     if (gatewaySocket === undefined)
@@ -235,35 +232,20 @@ function createConnector({ tlsOf, gatewaySocket, env }: TransportOptions) {
     return openTunnel(connect(gatewaySocket), { to: url, headers, signal });
   };
 
-  const secure = async (socket: Socket, url: URL, signal: AbortSignal): Promise<Socket> => {
-    if (url.protocol !== 'https:') return socket;
-    const { ca, isOnlyCa = false, rejectUnauthorized = true, ...identity } = tlsOf(url.host);
-    const key = JSON.stringify([ca, identity]);
-    const secureContext =
-      contexts.get(key) ??
-      createSecureContext({ ...identity, ca: [...(isOnlyCa ? [] : machineCas(env)), ...(ca ? [ca] : [])] });
-    contexts.set(key, secureContext);
-    const host = bareHostname(url);
-    const name = isIP(host) === 0 ? { servername: host } : { host };
-    const secured = connectTls({ socket, ...name, secureContext, rejectUnauthorized, ALPNProtocols: ['http/1.1'] });
-    try {
-      await once(secured, 'secureConnect', { signal });
-      return secured;
-    } catch (error) {
-      secured.destroy();
-      throw error;
-    }
+  const tlsFor = ({ host }: URL): OutsideTls => {
+    const { isOnlyCa = false, ...tls } = tlsOf(host);
+    return { ...tls, extendsMachineCas: !isOnlyCa };
   };
 
   return async (url: URL, reach: Reach, closed: AbortSignal): Promise<Socket> => {
     const timeout = timeoutSignal(connectTimeoutMs);
     const signal = AbortSignal.any([timeout, closed]);
-    const proxy = url.protocol === 'https:' ? proxyFor(url, env) : undefined;
+    const proxy = outside.proxyFor(url);
     try {
-      if (!proxy) return await secure(await dial(url, reach, signal), url, signal);
-      await checkProxied(url, reach, gatewaySocket);
-      const toProxy = await secure(await dial(proxy, 'any', signal), proxy, signal);
-      return await secure(await openTunnel(toProxy, { to: url, headers: proxyHeaders(proxy), signal }), url, signal);
+      if (proxy) await checkProxied(url, reach, gatewaySocket);
+      const dialFirst = (first: URL): Promise<Socket> => dial(first, proxy ? 'any' : reach, signal);
+      const socket = await outside.connect(url, { proxy, proxyTls: proxy && tlsFor(proxy), dial: dialFirst, signal });
+      return await outside.secure(socket, url, { tls: tlsFor(url), signal });
     } catch (error) {
       if (!timeout.aborted) throw error;
       throw Object.assign(new Error('the connection timed out', { cause: error }), { code: 'ETIMEDOUT' });

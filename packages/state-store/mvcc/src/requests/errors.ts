@@ -66,6 +66,11 @@ export const etcdErrors = {
   noSpace: row(RESOURCE_EXHAUSTED, 'mvcc: database space exceeded'),
   /** etcd declares this error as RESOURCE_EXHAUSTED, but its servers send UNKNOWN. */
   tooManyRequests: row(UNKNOWN, 'too many requests'),
+  /**
+   * A full queue has refused the call, which had no effect. etcd would send `tooManyRequests`, which its Go client never
+   * retries. That client retries a write only after this status with this text.
+   */
+  busy: bare(UNAVAILABLE, 'there is no connection available'),
 
   leaseExists: row(FAILED_PRECONDITION, 'lease already exists'),
   memberExists: row(FAILED_PRECONDITION, 'member ID already exist'),

@@ -2,26 +2,42 @@
  * Hashes and verifies passwords with bcrypt. One hash takes about 0.1 s of CPU, so a worker thread computes it to avoid
  * delaying Raft heartbeats. The thread starts on first use.
  *
- * Invariant: the thread replies in request order, so each reply belongs to the oldest waiting call.
+ * Requests wait in a queue. Equal ones share a hash, so that the replicas of a client can all log in at once, and a
+ * request is skipped if all its callers have given up.
+ *
+ * Invariant: the thread works on the first request of the queue, and on no other.
  */
 import { Worker } from 'node:worker_threads';
 import { toRpcError } from '@flotilla/mvcc';
+import type { CallContext } from '@flotilla/wire';
 import type { PasswordReply, PasswordRequest } from './bcrypt-thread.ts';
 
-/** Maximum number of password requests queued for the thread. Further requests are rejected. */
-const maxWaiting = 256;
+/** Maximum memory of the waiting calls, which is enough for 8,000 ordinary logins. Further calls are told to retry. */
+const maxWaitingBytes = 16 * 1024 * 1024;
+/** The memory that a call takes besides its request. */
+const callBytes = 2_000;
 /** Maximum length of a password in bytes. bcrypt would ignore any bytes beyond it. */
 const maxPasswordBytes = 72;
 
+type Call = Pick<CallContext, 'signal' | 'requestBytes'>;
+
 interface Waiting {
+  readonly call: Call;
+  readonly bytes: number;
   resolve(reply: PasswordReply): void;
   reject(error: Error): void;
+}
+
+interface Job {
+  readonly request: PasswordRequest;
+  readonly waiting: Waiting[];
 }
 
 export class Passwords {
   readonly #cost: number;
   #worker: Worker | undefined;
-  #waiting: Waiting[] = [];
+  readonly #queue = new Map<string | symbol, Job>();
+  #waitingBytes = 0;
   #isClosed = false;
 
   /** @param cost the bcrypt cost, from 4 to 31: the base-2 logarithm of the number of rounds */
@@ -33,18 +49,18 @@ export class Passwords {
    * Returns the bcrypt hash of a password.
    * @throws RpcError if the password is too long, or too many requests are queued.
    */
-  async hash(password: string): Promise<Uint8Array> {
+  async hash(password: string, call: Call): Promise<Uint8Array> {
     if (Buffer.byteLength(password) > maxPasswordBytes) throw toRpcError('passwordTooLong');
-    return Buffer.from(String(await this.#ask({ kind: 'hash', password, cost: this.#cost })));
+    return Buffer.from(String(await this.#ask({ kind: 'hash', password, cost: this.#cost }, call)));
   }
 
   /**
    * Returns true if the password matches the hash.
    * @throws RpcError if too many requests are queued.
    */
-  async fits(password: string, hash: Uint8Array): Promise<boolean> {
+  async fits(password: string, hash: Uint8Array, call: Call): Promise<boolean> {
     if (hash.length === 0) return false;
-    return (await this.#ask({ kind: 'compare', password, hash: Buffer.from(hash).toString() })) === true;
+    return (await this.#ask({ kind: 'compare', password, hash: Buffer.from(hash).toString() }, call)) === true;
   }
 
   async close(): Promise<void> {
@@ -53,14 +69,37 @@ export class Passwords {
     await this.#worker?.terminate();
   }
 
-  #ask(request: PasswordRequest): Promise<PasswordReply> {
+  #ask(request: PasswordRequest, call: Call): Promise<PasswordReply> {
     return new Promise((resolve, reject) => {
       if (this.#isClosed) return reject(toRpcError('serverStopped'));
-      if (this.#waiting.length >= maxWaiting) return reject(toRpcError('tooManyRequests'));
-      this.#waiting.push({ resolve, reject });
-      this.#worker ??= this.#start();
-      this.#worker.postMessage(request);
+      const bytes = callBytes + call.requestBytes.length;
+      if (this.#waitingBytes + bytes > maxWaitingBytes) return reject(toRpcError('busy'));
+      this.#waitingBytes += bytes;
+      const wasIdle = this.#queue.size === 0;
+      // Each new hash needs its own salt, so only comparisons are shared.
+      const key = request.kind === 'compare' ? `${request.hash} ${request.password}` : Symbol();
+      const job = this.#queue.get(key) ?? { request, waiting: [] };
+      this.#queue.set(key, job);
+      job.waiting.push({ call, bytes, resolve, reject });
+      if (wasIdle) this.#sendNext();
     });
+  }
+
+  #sendNext(): void {
+    for (const { request, waiting } of this.#queue.values()) {
+      if (waiting.some(({ call }) => !call.signal.aborted))
+        return (this.#worker ??= this.#start()).postMessage(request);
+      for (const { reject } of this.#takeFirst()) reject(toRpcError('requestCanceled'));
+    }
+  }
+
+  #takeFirst(): readonly Waiting[] {
+    const [first] = this.#queue;
+    if (!first) return [];
+    const [key, { waiting }] = first;
+    this.#queue.delete(key);
+    for (const { bytes } of waiting) this.#waitingBytes -= bytes;
+    return waiting;
   }
 
   #start(): Worker {
@@ -68,7 +107,10 @@ export class Passwords {
     // The worker need not keep the process alive, because any caller that awaits a hash has an open gRPC call that
     // does.
     worker.unref();
-    worker.on('message', (reply: PasswordReply) => this.#waiting.shift()?.resolve(reply));
+    worker.on('message', (reply: PasswordReply) => {
+      for (const { resolve } of this.#takeFirst()) resolve(reply);
+      this.#sendNext();
+    });
     worker.on('error', (error) => {
       this.#worker = undefined;
       this.#failAll(error instanceof Error ? error : new Error('the password hashing thread failed'));
@@ -77,8 +119,6 @@ export class Passwords {
   }
 
   #failAll(error: Error): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const { reject } of waiting) reject(error);
+    while (this.#queue.size > 0) for (const { reject } of this.#takeFirst()) reject(error);
   }
 }

@@ -7,8 +7,8 @@
  *     /_etcd/registry/TOKEN/members/ID      m1=http://10.0.0.1:2380
  */
 import { readFileSync } from 'node:fs';
-import { createSecureContext } from 'node:tls';
 import { type Clock, type Logger, decodeUtf8, errorMessageOf, sleep } from '@flotilla/base';
+import { createOutsideHttps } from '@flotilla/base/outside-https';
 import {
   type CallOptions,
   type Channel,
@@ -149,7 +149,11 @@ function channelTo(endpoint: string, service: DiscoveryService): Parameters<type
 }
 
 function contextOf({ certFile, keyFile, caFile, verifies }: DiscoveryService): ChannelContext {
-  const read = (path: string | undefined): Buffer | undefined => (path ? readFileSync(path) : undefined);
-  const context = createSecureContext({ cert: read(certFile), key: read(keyFile), ca: read(caFile) });
+  const read = (path: string | undefined): string | undefined => (path ? readFileSync(path, 'utf8') : undefined);
+  const context = createOutsideHttps(process.env).secureContext({
+    cert: read(certFile),
+    key: read(keyFile),
+    ca: read(caFile),
+  });
   return { context, verifies, ...(!verifies && { checkServerIdentity: () => undefined }) };
 }

@@ -128,7 +128,7 @@ export class Proposals {
     if (body.length > maxRequestBytes) return 'requestTooLarge';
     if (caller && Buffer.byteLength(caller.name) > maxCallerNameBytes) return 'requestTooLarge';
     const full = this.pendingCount >= maxPending || this.#queuedBytes >= maxQueuedBytes;
-    return full || applyLag() > maxApplyLag ? 'tooManyRequests' : undefined;
+    return full || applyLag() > maxApplyLag ? 'busy' : undefined;
   }
 
   /** Hands the pending proposals to raft, in batches, until they take `allowanceBytes`. Returns the bytes they take. */

@@ -70,7 +70,7 @@ export class Reads {
    */
   confirm(): Promise<void> {
     return new Promise((resolve, reject) => {
-      if (this.#waiting.length >= maxWaiting) return reject(toRpcError('tooManyRequests'));
+      if (this.#waiting.length >= maxWaiting) return reject(toRpcError('busy'));
       this.#waiting.push({ startedMs: this.#options.clock.monotonicMs(), resolve, reject });
       this.#options.schedule();
     });

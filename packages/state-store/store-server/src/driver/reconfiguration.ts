@@ -107,7 +107,7 @@ export class Reconfiguration {
   async submit({ type, body, member }: MembershipRequest): Promise<Outcome<EntryResponse>> {
     // Raft reserves this id to mean "no node", so no member can have it.
     if (member.id === noNode) throw toRpcError('memberNotFound');
-    if (this.#waiting.size >= maxWaiting) throw toRpcError('tooManyRequests');
+    if (this.#waiting.size >= maxWaiting) throw toRpcError('busy');
     const { clock, requestTimeoutMs, timeoutReason } = this.#options;
     const requestId = ++this.#counter;
     const context = encodeEntry({ type, source: this.#source, requestId, body });

@@ -49,7 +49,7 @@ export function authHandlers(member: Member): Handlers<typeof authService> {
       requireLeader(member, context);
       await reads.confirm();
       for (;;) {
-        const authRevision = await checkPassword(member, { name, password });
+        const authRevision = await checkPassword(member, { name, password }, context);
         const token = await authentication.tokens.issue({ user: name, authRevision });
         // Return the token only if the auth revision is unchanged. Otherwise the password may have changed during the
         // check, so check it again.
@@ -58,13 +58,16 @@ export function authHandlers(member: Member): Handlers<typeof authService> {
     },
     async UserAdd({ name, password, options }, context) {
       requireRoot(member, await asker(context));
-      const hashedPassword = options?.no_password === true ? '' : await hashOf(member, password);
+      const hashedPassword = options?.no_password === true ? '' : await hashOf(member, password, context);
       const request = { name, options: options ?? null, hashedPassword };
       return await change('userAdd', context, etcdserverpb.AuthUserAddRequest.encode(request).finish());
     },
     async UserChangePassword({ name, password, hashedPassword }, context) {
       requireRoot(member, await asker(context));
-      const request = { name, hashedPassword: password === '' ? hashedPassword : await hashOf(member, password) };
+      const request = {
+        name,
+        hashedPassword: password === '' ? hashedPassword : await hashOf(member, password, context),
+      };
       const body = etcdserverpb.AuthUserChangePasswordRequest.encode(request).finish();
       return await change('userChangePassword', context, body);
     },
@@ -112,8 +115,8 @@ function requireRoot({ authentication }: Member, caller: Caller | undefined): vo
   if (rejected) throw toRpcError(rejected);
 }
 
-async function hashOf({ authentication }: Member, password: string): Promise<string> {
-  return Buffer.from(await authentication.passwords.hash(password)).toString('base64');
+async function hashOf({ authentication }: Member, password: string, context: CallContext): Promise<string> {
+  return Buffer.from(await authentication.passwords.hash(password, context)).toString('base64');
 }
 
 /**
@@ -123,6 +126,7 @@ async function hashOf({ authentication }: Member, password: string): Promise<str
 async function checkPassword(
   { authentication }: Member,
   { name, password }: { readonly name: string; readonly password: string },
+  context: CallContext,
 ): Promise<number> {
   const { state } = authentication;
   if (!state.enabled) throw toRpcError('authNotEnabled');
@@ -130,6 +134,7 @@ async function checkPassword(
   if (!user) throw toRpcError('authenticationFailed');
   if (user.noPassword) throw toRpcError('passwordForNoPasswordUser');
   const { revision } = state;
-  if (!(await authentication.passwords.fits(password, user.passwordHash))) throw toRpcError('authenticationFailed');
+  if (!(await authentication.passwords.fits(password, user.passwordHash, context)))
+    throw toRpcError('authenticationFailed');
   return revision;
 }

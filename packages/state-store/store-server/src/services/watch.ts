@@ -86,7 +86,7 @@ function guardWatch(
 
   return (request) => {
     if (waiting === 0 && !authentication.state.enabled) return stream.receive(request);
-    if (waiting >= maxWaiting) return fail(toRpcError('tooManyRequests'));
+    if (waiting >= maxWaiting) return fail(toRpcError('busy'));
     waiting++;
     last = last
       .then(() => receive(request))

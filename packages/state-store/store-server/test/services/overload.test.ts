@@ -23,7 +23,7 @@ function begin() {
   return { state, clock, proposals, submit };
 }
 
-const tooMany = { status: 2, message: 'etcdserver: too many requests' };
+const tooMany = { status: 14, message: 'there is no connection available' };
 
 t.test('Proposals rejects new proposals while more than 5,000 committed entries are unapplied', async (t) => {
   const { state, proposals, submit } = begin();
@@ -36,17 +36,20 @@ t.test('Proposals rejects new proposals while more than 5,000 committed entries 
   await t.rejects(taken, { status: 14, message: 'etcdserver: server stopped' });
 });
 
-t.test('Proposals queues 65,536 pending proposals, and rejects the next with "too many requests"', async (t) => {
-  const { proposals, submit } = begin();
-  const waiting: Promise<unknown>[] = [];
-  for (let i = 0; i < 65_536; i++) waiting.push(submit());
-  await t.rejects(submit(), tooMany);
-  proposals.failAll('serverStopped');
-  const outcomes = await Promise.allSettled(waiting);
-  t.ok(outcomes.every(({ status }) => status === 'rejected'));
-  t.equal(proposals.failedCount, 65_536);
-  t.equal(proposals.pendingCount, 0, 'then there is room again');
-});
+t.test(
+  'Proposals queues 65,536 pending proposals, and rejects the next with an error that clients retry',
+  async (t) => {
+    const { proposals, submit } = begin();
+    const waiting: Promise<unknown>[] = [];
+    for (let i = 0; i < 65_536; i++) waiting.push(submit());
+    await t.rejects(submit(), tooMany);
+    proposals.failAll('serverStopped');
+    const outcomes = await Promise.allSettled(waiting);
+    t.ok(outcomes.every(({ status }) => status === 'rejected'));
+    t.equal(proposals.failedCount, 65_536);
+    t.equal(proposals.pendingCount, 0, 'then there is room again');
+  },
+);
 
 t.test('a proposal that was never sent to a leader times out with "context deadline exceeded"', async (t) => {
   const { proposals, clock, submit } = begin();

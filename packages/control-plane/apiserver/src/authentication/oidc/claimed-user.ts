@@ -1,24 +1,25 @@
 /** Maps the claims of an ID token to a user. Error messages match Kubernetes. */
-import type { JWTPayload } from 'jose';
 import { type User, authenticatedUser } from '../../request/user.ts';
 import type { PlainClaims } from './settings.ts';
+import type { Claims } from './signed-claims.ts';
 
 /**
  * Returns the user that the claims of an ID token describe.
  * @throws Error naming the claim if a claim is missing or invalid.
  */
-export function claimedUser(claims: JWTPayload, settings: PlainClaims): User {
+export function claimedUser(claims: Claims, settings: PlainClaims): User {
   const name = userName(claims, settings);
   const groups = readGroupsClaim(claims, settings);
   checkClaims(claims, settings.requiredClaims);
-  return authenticatedUser(name, groups);
+  const extra = credentialId(claims);
+  return authenticatedUser(name, groups, extra ? { extra } : {});
 }
 
 /**
  * Checks the required claims of an ID token.
  * @throws Error if a required claim is missing or has a different value.
  */
-export function checkClaims(claims: JWTPayload, required: PlainClaims['requiredClaims']): void {
+export function checkClaims(claims: Claims, required: PlainClaims['requiredClaims']): void {
   for (const [claim, wanted] of Object.entries(required)) {
     if (!(claim in claims)) throw new Error(`oidc: required claim ${claim} not present in ID token`);
     const value = requireString(claims[claim], `oidc: parse claim ${claim}`);
@@ -29,15 +30,14 @@ export function checkClaims(claims: JWTPayload, required: PlainClaims['requiredC
 }
 
 export function userName(
-  claims: JWTPayload,
+  claims: Claims,
   { usernameClaim, usernamePrefix }: Pick<PlainClaims, 'usernameClaim' | 'usernamePrefix'>,
 ): string {
   const problem = `oidc: parse username claims ${JSON.stringify(usernameClaim)}`;
-  if (!(usernameClaim in claims)) throw new Error(`${problem}: claim not present`);
-  const name = requireString(claims[usernameClaim], problem);
+  const name = readStringClaim(claims, usernameClaim, problem);
   const { email_verified: isVerified = true } = claims;
   if (usernameClaim === 'email' && isVerified !== true) {
-    if (isVerified === false) throw new Error('oidc: email not verified');
+    if (isVerified === false || isVerified === null) throw new Error('oidc: email not verified');
     throw new Error(`oidc: parse 'email_verified' claim: ${misfit(isVerified, 'bool')}`);
   }
   return usernamePrefix + name;
@@ -48,16 +48,11 @@ export function userName(
  * single string.
  */
 export function readGroupsClaim(
-  claims: JWTPayload,
+  claims: Claims,
   { groupsClaim, groupsPrefix }: Pick<PlainClaims, 'groupsClaim' | 'groupsPrefix'>,
 ): readonly string[] {
-  if (groupsClaim === '') return [];
-  if (!(groupsClaim in claims)) {
-    const elsewhere = claims['_claim_names'] as Readonly<Record<string, unknown>> | undefined;
-    if (elsewhere?.[groupsClaim] === undefined) return [];
-    throw new Error(`oidc: could not expand distributed claims: ${JSON.stringify(groupsClaim)} is a distributed claim`);
-  }
-  const value = claims[groupsClaim];
+  const value = groupsClaim !== '' && Object.hasOwn(claims, groupsClaim) ? claims[groupsClaim] : null;
+  if (value === null) return [];
   const problem = `oidc: parse groups claim ${JSON.stringify(groupsClaim)}`;
   const groups = Array.isArray(value)
     ? value.map((one) => requireString(one, problem))
@@ -65,7 +60,22 @@ export function readGroupsClaim(
   return groups.map((group) => groupsPrefix + group);
 }
 
+/** Returns a claim that must be a string. */
+export function readStringClaim(claims: Claims, name: string, problem: string): string {
+  if (!Object.hasOwn(claims, name)) throw new Error(`${problem}: claim not present`);
+  return requireString(claims[name], problem);
+}
+
+/** Returns the `extra` entry that identifies a token in the audit log, if the token has an ID. */
+export function credentialId({ jti }: Claims): User['extra'] {
+  return typeof jti === 'string' && jti !== ''
+    ? { 'authentication.kubernetes.io/credential-id': [`JTI=${jti}`] }
+    : undefined;
+}
+
+/** Like Go, this reads null as an empty string. */
 function requireString(value: unknown, problem: string): string {
+  if (value === null) return '';
   if (typeof value === 'string') return value;
   throw new Error(`${problem}: ${misfit(value, 'string')}`);
 }

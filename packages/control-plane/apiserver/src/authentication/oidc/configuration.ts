@@ -1,14 +1,14 @@
 /** Reads `--authentication-config`: an AuthenticationConfiguration with JWT authenticators and anonymous access. */
 import { claimsScope, readUser, userScope } from '@flotilla/api';
 import { type Parsed, anyText, boolean, list, mapping, optional, refined, text } from '@flotilla/base/schema';
-import { type Program, type Value, readAny } from '@flotilla/cel';
-import type { JWTPayload } from 'jose';
+import { type Program, type Value, readAnyWithDoubles } from '@flotilla/cel';
 import type { FileSource } from '../../config/file-source.ts';
 import { invalidConfiguration, readConfiguration } from '../../config/files.ts';
 import { evaluateWithVariable, celExpressionSchema } from '../../config/expressions.ts';
 import { type User, authenticatedUser } from '../../request/user.ts';
-import { checkClaims, readGroupsClaim, userName } from './claimed-user.ts';
+import { checkClaims, credentialId, readGroupsClaim, readStringClaim, userName } from './claimed-user.ts';
 import { type OidcSettings, issuerProblem, signingAlgorithms } from './settings.ts';
+import type { Claims } from './signed-claims.ts';
 
 export interface AuthenticationFile {
   readonly oidc: readonly OidcSettings[];
@@ -96,6 +96,7 @@ export async function readAuthentication(file: string, source: FileSource): Prom
       audiences: config.issuer.audiences,
       ca: config.issuer.certificateAuthority || undefined,
       algorithms: signingAlgorithms,
+      groupsClaim: config.claimMappings.groups?.claim ?? '',
       userOf: (claims) => userOf(claims, config),
     })),
     anonymous: anonymous && { enabled: anonymous.enabled, paths },
@@ -120,8 +121,8 @@ function problemsOf({ claimMappings, claimValidationRules }: ProviderConfig): re
     ...extra.map(({ valueExpression }) => valueExpression),
     ...claimValidationRules.map((rule) => rule.expression),
   ].map((program) => program?.source ?? '');
-  const usesEmail = /\bclaims\.email\b/u.test(username.expression?.source ?? '');
-  if (usesEmail && !sources.some((source) => source.includes('claims.email_verified'))) {
+  const usesEmail = /\bclaims\.\??email\b/u.test(username.expression?.source ?? '');
+  if (usesEmail && !sources.some((source) => /\bclaims\.\??email_verified\b/u.test(source))) {
     problems.push(
       'claimMappings.username.expression: claims.email_verified must be used in it, in an extra valueExpression or in a claimValidationRule',
     );
@@ -129,9 +130,9 @@ function problemsOf({ claimMappings, claimValidationRules }: ProviderConfig): re
   return problems;
 }
 
-function userOf(payload: JWTPayload, config: ProviderConfig): User {
+function userOf(payload: Claims, config: ProviderConfig): User {
   const { username, groups, uid, extra } = config.claimMappings;
-  const claims = readAny(payload);
+  const claims = readAnyWithDoubles(payload);
   const ask = (program: Program | undefined): Value =>
     program ? evaluateWithVariable(program, 'claims', claims) : null;
   for (const { claim, requiredValue, expression: rule, message } of config.claimValidationRules) {
@@ -142,19 +143,22 @@ function userOf(payload: JWTPayload, config: ProviderConfig): User {
   const name = username.expression
     ? requireString(ask(username.expression), 'username')
     : userName(payload, { usernameClaim: username.claim, usernamePrefix });
-  if (name === '') throw new Error('oidc: the username is empty');
+  if (name === '' && username.expression) throw new Error('oidc: the username is empty');
   const own = groups?.expression
     ? textsOf(ask(groups.expression), 'groups')
     : readGroupsClaim(payload, { groupsClaim: groups?.claim ?? '', groupsPrefix: groups?.prefix ?? '' });
-  const uidText = uid && requireString(uid.expression ? ask(uid.expression) : readAny(payload[uid.claim]), 'uid');
+  const uidText = uid?.expression
+    ? requireString(ask(uid.expression), 'uid')
+    : uid && readStringClaim(payload, uid.claim, 'oidc: parse uid claim');
   const facts = extra
     .map(({ key, valueExpression }) => [key, textsOf(ask(valueExpression), `extra ${key}`)] as const)
     .filter(([, values]) => values.length > 0);
+  const details = { ...Object.fromEntries(facts), ...credentialId(payload) };
   const user = authenticatedUser(name, own, {
-    ...(uidText !== undefined && { uid: uidText }),
-    ...(facts.length > 0 && { extra: Object.fromEntries(facts) }),
+    ...(uidText ? { uid: uidText } : {}),
+    ...(Object.keys(details).length > 0 && { extra: details }),
   });
-  const seen = readUser({ username: name, uid: uidText ?? '', groups: own, extra: Object.fromEntries(facts) });
+  const seen = readUser({ username: name, uid: uidText ?? '', groups: own, extra: details });
   for (const { expression: rule, message } of config.userValidationRules) {
     if (rule) check(evaluateWithVariable(rule, 'user', seen), rule, message);
   }
@@ -171,11 +175,11 @@ function requireString(value: Value, what: string): string {
 }
 
 /**
- * Converts the result of a claim expression to a list of strings. Accepts a list of strings or a single string. An
- * empty string and null become an empty list.
+ * Converts the result of a claim expression to a list of strings. Accepts a list of strings or a single string. Empty
+ * strings and null are left out.
  */
 function textsOf(value: Value, what: string): readonly string[] {
   if (value === null || value === '') return [];
   if (typeof value !== 'object' || !('kind' in value) || value.kind !== 'list') return [requireString(value, what)];
-  return Array.from({ length: value.size }, (_, i) => requireString(value.at(i), what));
+  return Array.from({ length: value.size }, (_, i) => requireString(value.at(i), what)).filter((text) => text !== '');
 }

@@ -1,10 +1,10 @@
 /** Defines the `--oidc-*` flags and converts them to the settings of an OIDC authenticator. */
 import type { OptionTable, OptionValues } from '@flotilla/base';
-import type { JWTPayload } from 'jose';
 import type { FlagFiles } from '../../config/files.ts';
 import type { User } from '../../request/user.ts';
 import { claimedUser } from './claimed-user.ts';
 import { type OidcSettings, type PlainClaims, issuerProblem, signingAlgorithms } from './settings.ts';
+import type { Claims } from './signed-claims.ts';
 
 export const oidcOptionTable = {
   'oidc-issuer-url': {
@@ -76,8 +76,15 @@ export function oidcSettings(flags: Flags, files: FlagFiles): OidcSettings | und
     groupsPrefix: flags['oidc-groups-prefix'] ?? '',
     requiredClaims: requiredClaims(flags['oidc-required-claim'], files.problems),
   };
-  const userOf = (claims: JWTPayload): User => claimedUser(claims, plain);
-  return { issuer, audiences: [clientId], ca, algorithms: flags['oidc-signing-algs'], userOf };
+  const userOf = (claims: Claims): User => claimedUser(claims, plain);
+  return {
+    issuer,
+    audiences: [clientId],
+    ca,
+    algorithms: flags['oidc-signing-algs'],
+    groupsClaim: plain.groupsClaim,
+    userOf,
+  };
 }
 
 /** Returns true if any `--oidc-*` flag differs from its default. */

@@ -1,6 +1,6 @@
 /** Settings of one OIDC provider: which ID tokens are accepted, and how their claims map to a user. */
-import type { JWTPayload } from 'jose';
 import type { User } from '../../request/user.ts';
+import type { Claims } from './signed-claims.ts';
 
 export interface OidcSettings {
   /** The issuer URL, as in the `iss` claim. */
@@ -9,15 +9,17 @@ export interface OidcSettings {
   readonly discoveryUrl?: string | undefined;
   /** A token must have one of these audiences. */
   readonly audiences: readonly string[];
-  /** The CA bundle, in PEM format, that verifies the provider's TLS certificate. Default: the system's root CAs. */
+  /** The CA bundle, in PEM format, that verifies the provider's TLS certificate. Default: the machine's CAs. */
   readonly ca?: string | undefined;
   /** The accepted signing algorithms, by their JOSE names such as `RS256`. All of them are asymmetric. */
   readonly algorithms: readonly string[];
+  /** The claim that is fetched if a token names a URL for it. Empty if no claim lists the groups. */
+  readonly groupsClaim: string;
   /**
    * Maps the claims of a verified token to a user.
    * @throws Error if a claim is missing or invalid.
    */
-  userOf(claims: JWTPayload): User;
+  userOf(claims: Claims): User;
 }
 
 /** The claim mappings that can be configured with the `--oidc-*` flags, without CEL expressions. */

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { UserInfo } from '@flotilla/api';
 import { createTtlCache } from '@flotilla/base';
-import { type ReviewWebhookSettings, type Waiting, reviewWebhook } from '../../egress/review-webhook.ts';
+import { type ReviewWebhookSettings, type ReviewContext, reviewWebhook } from '../../egress/review-webhook.ts';
 import { authenticatedUser } from '../../request/user.ts';
 import type { TokenAuthenticator, TokenVerdict } from '../authenticator.ts';
 
@@ -27,11 +27,11 @@ const rememberedMax = 10_000;
 export function reviewedTokens(
   settings: TokenWebhookSettings,
   ownAudiences: readonly string[],
-  waiting: Waiting,
+  context: ReviewContext,
 ): TokenAuthenticator {
-  const ask = reviewWebhook(settings, { group: 'authentication.k8s.io', kind: 'TokenReview' }, waiting);
+  const ask = reviewWebhook(settings, { group: 'authentication.k8s.io', kind: 'TokenReview' }, context);
   const answers = createTtlCache<Status>({
-    clock: waiting.clock,
+    clock: context.clock,
     capacity: rememberedMax,
     // An error that the webhook reports may be temporary, so it is not cached.
     ttlMs: ({ error = '' }) => (error === '' ? settings.cacheTtlMs : 0),
