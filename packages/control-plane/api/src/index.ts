@@ -287,7 +287,13 @@ export { type Readiness, assessReadiness } from './readiness.ts';
 export { queryFlag } from './query-flag.ts';
 export type { FieldLabels, Part, Resource, Strategy, Subresource, Verb } from './resource.ts';
 export { byVersion, isStorageVersion, servedColumns, servedSubresources, servesVerb } from './served-version.ts';
-export { addressHolder, enforcedLevel, heldAddresses, serviceAddresses } from './service/address-holders.ts';
+export {
+  addressHolder,
+  defaultEnforceAnnotation,
+  enforcedLevel,
+  heldAddresses,
+  serviceAddresses,
+} from './service/address-holders.ts';
 export {
   type ExternalIpRules,
   collectClusterIps,

@@ -7,12 +7,16 @@ import type { Namespace, Node, Pod, Service } from '../object.ts';
 import { isFinished } from '../pod/phase.ts';
 import { type AllowList, judgeExternalIps, requestedExternalIps } from './external-ips.ts';
 
+/** The API server notes on a namespace the level that its AdmissionConfiguration enforces there by default. */
+export const defaultEnforceAnnotation = 'flotilla.dev/default-pod-security';
+
 /**
- * Returns the Pod Security level that a namespace's label enforces, or undefined if there is no label or the level is
- * `privileged`.
+ * Returns the Pod Security level that a namespace enforces, by its label or by default. Returns undefined if there is
+ * none, or if the level is `privileged`.
  */
 export function enforcedLevel({ metadata }: Pick<Namespace, 'metadata'>): string | undefined {
-  const level = metadata.labels?.['pod-security.kubernetes.io/enforce'];
+  const level =
+    metadata.labels?.['pod-security.kubernetes.io/enforce'] ?? metadata.annotations?.[defaultEnforceAnnotation];
   return level === 'privileged' ? undefined : level;
 }
 

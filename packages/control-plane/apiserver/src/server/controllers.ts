@@ -3,6 +3,8 @@
  */
 import { setMaxListeners } from 'node:events';
 import { createBackoff, errorMessageOf, sleep, unlessAborted } from '@flotilla/base';
+import { keepDefaultLevels } from '../admission/plugins/pod-security/default-level.ts';
+import { plainSettings } from '../admission/plugins/pod-security/settings.ts';
 import { followStaticManifests } from '../admission/static/manifests.ts';
 import { keepAuthenticationSettings } from '../aggregation/authentication-settings.ts';
 import { keepOwnApiServices } from '../aggregation/own-api-services.ts';
@@ -71,6 +73,11 @@ export function startControllers(core: Core, options: ApiServerOptions): void {
   tasks.run('watch cache warm-up', (signal) => warmUpCaches(core, options.cacheWarmUpDelayMs, signal));
   tasks.run('election monitor', (signal) => core.elections.run(signal));
   tasks.run('system namespaces', () => keepSystemNamespaces({ ...common, context: exempt }));
+  if (!options.processes?.primary) {
+    const isOn = options.admissionPlugins?.disabled.includes('PodSecurity') !== true;
+    const podSecurity = (isOn && options.pluginSettings?.podSecurity) || plainSettings;
+    tasks.run('default Pod Security levels', () => keepDefaultLevels({ ...common, context: exempt }, podSecurity));
+  }
   tasks.run('service IP repair', () => services.keep(registry, context));
   tasks.run('flow control configuration', () => followFlowConfiguration({ ...common, control: flow, caches }));
   tasks.run('APIService auto-registration', () => keepOwnApiServices({ ...common, kinds, client, randomness }));

@@ -3,6 +3,9 @@
  * messages as Kubernetes.
  */
 import t from 'tap';
+import { enforcedLevel } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
+import { plainSettings } from '../../dist/admission/plugins/pod-security/settings.js';
 import { readPluginSettings } from '../../dist/admission/plugins/configuration.js';
 import { diskFiles } from '../../dist/config/file-source.js';
 import { startCluster } from '../support/cluster.ts';
@@ -236,3 +239,25 @@ plugins:
     t.match(labelled?.headers['warning'], /is exempt from Pod Security, and the policy \(enforce=restricted:v1.30\)/u);
   },
 );
+
+t.test("a default level makes every namespace a tenant's, unless it is exempt or has its own label", async (t) => {
+  const own = await startCluster();
+  t.teardown(() => own.stop());
+  const path = '/api/v1/namespaces';
+  const levelOf = async (name: string) => enforcedLevel((await own.client().get(`${path}/${name}`)).json);
+  await own.client().create(path, { metadata: { name: 'open', labels: { [label('enforce')]: 'privileged' } } });
+  const defaults = { ...plainSettings.defaults, enforce: { level: 'baseline', version: 'latest' } } as const;
+  const podSecurity = { defaults, exemptions: { ...plainSettings.exemptions, namespaces: ['kube-system'] } };
+  const strict = await own.another({ pluginSettings: { podSecurity } });
+  t.equal(
+    enforcedLevel((await own.client(own.admin, strict).create(path, { metadata: { name: 'new' } })).json),
+    'baseline',
+  );
+  await own.client().create(path, { metadata: { name: 'elsewhere' } });
+  for (const name of ['default', 'elsewhere']) await until(() => levelOf(name), { equals: 'baseline' });
+  t.strictSame([await levelOf('open'), await levelOf('kube-system')], [undefined, undefined]);
+
+  await strict.close();
+  await own.another();
+  await until('a server without the default has removed the note', async () => (await levelOf('new')) === undefined);
+});

@@ -24,6 +24,7 @@ import {
   admissionRejection,
 } from '../../plugin.ts';
 import { type AnyContainer, type PodLike, allContainers } from './check.ts';
+import { withDefaultLevel } from './default-level.ts';
 import {
   type Policy,
   type Standard,
@@ -60,6 +61,12 @@ export function podSecurity(settings: PodSecuritySettings): AdmissionPlugin {
   return {
     name: 'PodSecurity',
     resources: ['namespaces', 'pods', ...Object.keys(templates), ...withTemplate],
+    ...(defaults.enforce.level !== 'privileged' && {
+      mutate: ({ operation, resource, subresource, object }) =>
+        operation !== 'DELETE' && subresource === '' && qualifiedName(resource) === 'namespaces'
+          ? withDefaultLevel(object, settings)
+          : object,
+    }),
     async validate(attributes, cluster) {
       const { operation, subresource, object, current, resource, namespace } = attributes;
       if (operation === 'DELETE') return;
