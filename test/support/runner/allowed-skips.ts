@@ -27,6 +27,9 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'a member that restarts under write load needs only one snapshot, and then catches up from the log',
         'a lease still expires after the leader is killed, but not before its TTL has passed',
       ],
+      'limits/deadlines.long.test.ts': ['a client or a server may take as long as the docs say, and no longer'],
+      'api-client/test/response-boundaries.test.ts': ['the limit on the bytes of a REST response is 524288000'],
+      'services/large-answers.test.ts': ['the limit on the keys that a write compares is 5000000'],
       'differential/id-tokens.test.ts': ['the --oidc flags give the same verdicts as in kube-apiserver'],
       'official/official.long.test.ts': ["a local cluster passes Kubernetes' conformance tests"],
       'membership-process.long.test.ts': [

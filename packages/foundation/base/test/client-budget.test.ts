@@ -1,6 +1,7 @@
 /** Tests how the budget of a server's clients counts, and whom it evicts. */
 import t from 'tap';
 import { ClientBudget, createManualClock } from '@flotilla/base';
+import { exceeded, refuseIf, testBoundaries } from './support/boundaries.ts';
 
 function setUp() {
   const clock = createManualClock();
@@ -51,4 +52,31 @@ t.test('at the bound, the longest stalled account is evicted, and never one whos
   await clock.advance(60_000);
   t.same(evicted, ['first']);
   await space;
+});
+
+/** Holds bytes without reading them, and refuses if the account is evicted within the time. */
+async function stall({ bytes = 100_000, ms = 60_000, isLossless = false }): Promise<void> {
+  const { clock, evicted, hold } = setUp();
+  hold('stalled', bytes, { isLossless });
+  await clock.advance(ms);
+  refuseIf(evicted.length > 0);
+}
+
+testBoundaries(t, {
+  'the use of a budget of 100,000 at which watchers keep their queues': {
+    limit: 49_999,
+    attempt: (bytes) => stall({ bytes, isLossless: true }),
+    refusal: exceeded,
+  },
+  'the use of a budget of 100,000 at which no call is ended': {
+    limit: 99_999,
+    attempt: (bytes) => stall({ bytes }),
+    refusal: exceeded,
+  },
+  'the milliseconds that a call may stall in a full budget': {
+    limit: 2_000,
+    margin: 250,
+    attempt: (ms) => stall({ ms }),
+    refusal: exceeded,
+  },
 });

@@ -34,6 +34,8 @@ export interface QueueLimits {
   readonly maxBytes: number;
 }
 
+export const defaultQueueLimits: QueueLimits = { capacity: 8_192, maxBytes: 32 * 1024 * 1024 };
+
 /** The past of a watch cache. */
 export interface History {
   readonly revision: number;

@@ -24,6 +24,7 @@ import type { TurnPacer } from '../flow-control/pacing.ts';
 import { connectionsTakenOver } from '../http/upgrade.ts';
 import type { GroupMember, ProcessGroup } from '../processes/group.ts';
 import { isWholeClientHello } from './client-hello.ts';
+import { refuseMalformed } from './malformed-requests.ts';
 import { streamsOverWebSockets } from './websocket.ts';
 
 export interface SecurePortOptions {
@@ -133,6 +134,7 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
   server.on('tlsClientError', (error) =>
     options.logger.debug('a TLS handshake failed', { error: errorMessageOf(error) }),
   );
+  server.on('clientError', refuseMalformed);
   server.requestTimeout = 60_000;
   server.headersTimeout = 30_000;
   server.keepAliveTimeout = 75_000;

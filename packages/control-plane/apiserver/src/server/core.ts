@@ -37,6 +37,7 @@ import { type KindCaches, createKindCaches } from '../cache/kind-caches.ts';
 import { type Revocations, trackRevocations } from '../cache/revocations.ts';
 import { createStoreWatch } from '../cache/store-watch.ts';
 import { versionToObject } from '../cache/version.ts';
+import { defaultQueueLimits } from '../cache/watcher.ts';
 import { type CustomResources, serveCustomResources } from '../custom/custom-resources.ts';
 import { conversionAnswerMaxBytes } from '../custom/webhook-conversion.ts';
 import { type ClusterDial, dialDirect } from '../egress/dial.ts';
@@ -209,8 +210,6 @@ function createAdmission(
  * least as long.
  */
 const windowMaxAgeMs = 300_000;
-/** Maximum total size of the objects queued for one watcher. */
-const watcherMaxBytes = 32 * 1024 * 1024;
 
 function openStorage(options: ApiServerOptions, { kinds, clock, memory, randomness, logger }: Settings): Storage {
   const { etcdServers: endpoints, etcdTls: tls, encryption } = options;
@@ -246,7 +245,7 @@ function openStorage(options: ApiServerOptions, { kinds, clock, memory, randomne
       maxBytes: options.windowMaxBytes ?? 16 * 1024 * 1024,
       maxAgeMs: windowMaxAgeMs,
     },
-    queue: { capacity: options.watcherCapacity ?? 8_192, maxBytes: watcherMaxBytes },
+    queue: { ...defaultQueueLimits, capacity: options.watcherCapacity ?? defaultQueueLimits.capacity },
   });
   return {
     rawClient,

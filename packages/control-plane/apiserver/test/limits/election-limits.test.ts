@@ -56,6 +56,8 @@ t.test(
 t.test('LeaseGrant caps the TTL of a lease at one hour and returns the capped TTL', async (t) => {
   const { leases } = await connectAs(t, 'patient');
   t.equal(clampInteger((await leases.LeaseGrant({ TTL: 90 })).TTL), 90);
+  for (const asked of [3599, 3600, 3601])
+    t.equal(clampInteger((await leases.LeaseGrant({ TTL: asked })).TTL), Math.min(asked, 3600));
   const { ID, TTL } = await leases.LeaseGrant({ TTL: 1_000_000_000 });
   t.equal(clampInteger(TTL), 3600);
   t.equal(clampInteger((await leases.LeaseTimeToLive({ ID })).grantedTTL), 3600);
@@ -106,6 +108,7 @@ t.test(
     await leases.LeaseRevoke({ ID: leader?.lease ?? null });
     const contested = await countKeys('/flotilla/elections/');
     await until(async () => (await countKeys('/flotilla/leaders/')) <= 1024 + contested);
+    t.equal(await countKeys('/flotilla/leaders/'), 1024 + contested, 'and for no fewer');
     t.equal(await countKeys('/flotilla/leaders/still-led'), 1);
     t.equal(await countKeys('/flotilla/leaders/past-10-'), 100);
     t.equal(clampInteger((await win('just-ended')).previous_rev), clampInteger(leader?.rev));

@@ -10,6 +10,8 @@ import t, { type Test } from 'tap';
 import { askJson } from '../../dist/egress/ask-json.js';
 import { sendRequest } from '../../dist/egress/send-request.js';
 import { outside } from '../support/outside.ts';
+import { kibibyte, mebibyte, testBoundaries } from '@flotilla/base/test/support/boundaries';
+import { conversionAnswerMaxBytes } from '../../dist/custom/webhook-conversion.js';
 
 async function serve(t: Test, opening: string | Buffer, repeated?: string): Promise<URL> {
   const answer = { opening: Buffer.from(opening), ...(repeated !== undefined && { repeated: Buffer.from(repeated) }) };
@@ -46,4 +48,33 @@ t.test('a proxied request fails if the backend sends an endless stream of 1xx re
     sendRequest(() => request(url)),
     { code: 'INPUT_TOO_LARGE' },
   );
+});
+
+const answerOf = (bytes: number): string => `${ok}content-length: ${bytes}\r\n\r\n${'{}'.padEnd(bytes)}`;
+
+testBoundaries(t, {
+  "the bytes of a response's headers": {
+    limit: 16 * kibibyte,
+    margin: 64,
+    attempt: async (bytes, t) => ask(await serve(t, `${`${ok}content-length: 2\r\nx: `.padEnd(bytes, 'x')}\r\n\r\n{}`)),
+    refusal: /Header overflow/u,
+  },
+  'interim responses': {
+    limit: 100,
+    attempt: async (count, t) => ask(await serve(t, hints.repeat(count) + (count > 100 ? '' : answerOf(2)))),
+    refusal: /too many 1xx/u,
+  },
+  "the bytes of a webhook's response, or of an aggregated server's discovery": {
+    limit: 3 * mebibyte,
+    attempt: async (bytes, t) => ask(await serve(t, answerOf(bytes))),
+    refusal: /too large/u,
+  },
+  "the bytes of a conversion webhook's response": {
+    limit: 16 * mebibyte,
+    async attempt(bytes, t) {
+      const url = await serve(t, answerOf(bytes));
+      await askJson({ method: 'GET', url, outside, timeoutMs: 3_600_000, answerMaxBytes: conversionAnswerMaxBytes });
+    },
+    refusal: /too large/u,
+  },
 });

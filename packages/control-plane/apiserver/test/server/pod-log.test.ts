@@ -13,6 +13,7 @@ import { createAuthority } from '../support/certificates.ts';
 import { startCluster } from '../support/cluster.ts';
 import { createKubectl, hasKubectl } from '../support/kubectl.ts';
 import { pod, pods } from '../support/objects.ts';
+import { mebibyte, testBoundaries } from '@flotilla/base/test/support/boundaries';
 
 const kubelets = await createAuthority();
 const apiServerIdentity = await kubelets.client('kube-apiserver-kubelet-client');
@@ -219,3 +220,21 @@ t.test(
     t.equal(asked.at(-1), '/portForward/default/logged?port=80,81');
   },
 );
+
+testBoundaries(t, {
+  'the bytes of a WebSocket message of an exec session': {
+    limit: 16 * mebibyte,
+    async attempt(bytes) {
+      const socket = connect('exec?command=cat&stdin=true&stdout=true', 'v5.channel.k8s.io');
+      let echoed = 0;
+      socket.on('message', (data: Buffer) => (echoed += data[0] === 1 ? data.length - 1 : 0));
+      await once(socket, 'open');
+      const closed = new Promise((resolve) => socket.on('error', () => undefined).once('close', resolve));
+      socket.send(Buffer.alloc(bytes));
+      socket.send(Buffer.of(255, 0));
+      await closed;
+      if (echoed !== bytes - 1) throw new Error(`${echoed} bytes arrived`);
+    },
+    refusal: /^0 bytes arrived/u,
+  },
+});

@@ -10,6 +10,7 @@ import t from 'tap';
 import { Primary, type WorkerProcess } from '../../dist/processes/primary.js';
 import { isWholeClientHello } from '../../dist/rest/client-hello.js';
 import { rememberProgram } from '../../dist/server/processes.js';
+import { exceeded, refuseIf, testBoundaries } from '@flotilla/base/test/support/boundaries';
 
 const gibibyte = 1024 ** 3;
 
@@ -200,4 +201,61 @@ t.test('only a connection whose client waits for an answer is handed over', asyn
   t.notOk(isWholeClientHello(Buffer.concat([hello, hello])));
   t.notOk(isWholeClientHello(Buffer.from(hello).fill(9, 8, 9)), 'a message that continues in another record');
   t.notOk(isWholeClientHello(Buffer.from('GET / HTTP/1.1\r\n\r\n')));
+});
+
+async function startWithWorker() {
+  const started = await startPrimary({ cores: 4 });
+  await started.run(0.9, 3);
+  return started;
+}
+
+testBoundaries(t, {
+  'the percent of load that starts no worker': {
+    limit: 60,
+    async attempt(percent) {
+      const { workers, run } = await startPrimary();
+      await run(percent / 100, 10);
+      refuseIf(workers.length > 0);
+    },
+    refusal: exceeded,
+  },
+  'the busy seconds that start no worker': {
+    limit: 2,
+    async attempt(seconds) {
+      const { workers, run } = await startPrimary();
+      await run(1, seconds);
+      refuseIf(workers.length > 0);
+    },
+    refusal: exceeded,
+  },
+  'the calm seconds for which a worker still gets connections': {
+    limit: 59,
+    async attempt(seconds) {
+      const { run, connect } = await startWithWorker();
+      await run(0, seconds);
+      refuseIf(!(await connect()));
+    },
+    refusal: exceeded,
+  },
+  // The first question that a worker doesn't answer comes up to a second after it has begun to hang.
+  'the seconds for which a hanging worker still gets connections': {
+    limit: 5,
+    async attempt(seconds) {
+      const { machine, run, connect } = await startWithWorker();
+      machine.workersHang = true;
+      await run(0.9, seconds);
+      refuseIf(!(await connect()));
+    },
+    refusal: exceeded,
+  },
+  'the seconds for which a worker may hang': {
+    limit: 29,
+    async attempt(seconds) {
+      const { machine, workers, run } = await startWithWorker();
+      machine.workersHang = true;
+      await run(0.9, seconds);
+      refuseIf(workers[0]?.state === 'stopped');
+    },
+    refusal: exceeded,
+  },
 });

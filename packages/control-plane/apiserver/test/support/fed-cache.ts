@@ -13,7 +13,10 @@ export interface Put {
   readonly bytes?: number;
 }
 
-export async function openFedCache(t: Test, { memoryBytes = 2 ** 30, windowCapacity = 10_000 } = {}) {
+export async function openFedCache(
+  t: Test,
+  { memoryBytes = 2 ** 30, windowCapacity = 10_000, queue = { capacity: Infinity, maxBytes: Infinity } } = {},
+) {
   const { resource } = configMaps;
   const clock = createManualClock();
   const memory = new ClientMemory(clock, memoryBytes);
@@ -33,7 +36,7 @@ export async function openFedCache(t: Test, { memoryBytes = 2 ** 30, windowCapac
     randomness: seededRandomness(1),
     memory,
     window: { capacity: windowCapacity, maxBytes: Infinity, maxAgeMs: Infinity },
-    queue: { capacity: Infinity, maxBytes: Infinity },
+    queue,
   });
   t.teardown(() => cache.close());
   await cache.ready();

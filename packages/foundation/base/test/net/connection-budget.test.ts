@@ -1,6 +1,8 @@
 /** Tests which connections the connection budget evicts when it is exhausted. */
 import { createConnectionBudget } from '@flotilla/base';
 import t from 'tap';
+import { maxFileDescriptors } from '../../dist/file-descriptors.js';
+import { exceeded, refuseIf, testBoundaries } from '../support/boundaries.ts';
 
 function budgetOf(capacity: number) {
   const budget = createConnectionBudget(capacity);
@@ -57,4 +59,23 @@ await t.test('releasing a connection twice returns its descriptor to the connect
   for (const { lease } of connect('a', { count: 100 })) [1, 2].forEach(() => lease.release());
   connect('b', { count: 1000 });
   t.equal(held('b'), 100);
+});
+
+testBoundaries(t, {
+  'the hundredths of its file descriptors that the listeners of a process use': {
+    limit: 75,
+    margin: 1,
+    async attempt(hundredths) {
+      // A copy of the module has a budget that no other test has used.
+      const url = new URL(`../../dist/net/connection-budget.js?${hundredths}`, import.meta.url);
+      const budget = (
+        (await import(url.href)) as typeof import('../../dist/net/connection-budget.js')
+      ).connectionBudget();
+      let isEvicted = false;
+      const request = { client: 'a', descriptors: maxFileDescriptors() / 1_000, evict: () => void (isEvicted = true) };
+      for (let index = 0; index < 10 * hundredths; index++) budget.admit({ ...request }).trust();
+      refuseIf(isEvicted);
+    },
+    refusal: exceeded,
+  },
 });

@@ -42,7 +42,7 @@ export function decompress(bytes: Buffer, { encoding, maxBytes, socket }: Decomp
   if (encoding === 'identity') {
     throw new RpcError(StatusCode.INTERNAL, 'grpc: compressed flag set with identity or empty encoding');
   }
-  const budget = budgets.get(socket) ?? new RateLimit({ burst: 32 << 20, perSecond: 8 << 20 });
+  const budget = budgets.get(socket) ?? new RateLimit({ burst: 48 << 20, perSecond: 8 << 20 });
   budgets.set(socket, budget);
   if (!budget.take(0)) {
     const text = 'grpc: too many highly compressed messages on this connection; send them more slowly or uncompressed';

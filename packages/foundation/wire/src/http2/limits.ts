@@ -1,10 +1,7 @@
 /** Limits the memory and the work that an HTTP/2 peer can cause on a connection, and detects floods. */
 import { ConnectionError, ErrorCode } from './protocol.ts';
 
-/**
- * A token bucket rate limiter that allows a burst and then a steady rate per second. It reads the clock only when
- * tokens are taken and the bucket is less than half full.
- */
+/** A token bucket rate limiter that allows a burst and then a steady rate per second. */
 export class RateLimit {
   readonly #burst: number;
   readonly #perSecond: number;
@@ -22,11 +19,9 @@ export class RateLimit {
    * balance can become negative.
    */
   take(tokens = 1): boolean {
-    if (this.#tokens - tokens < this.#burst >> 1) {
-      const now = performance.now();
-      this.#tokens = Math.min(this.#burst, this.#tokens + ((now - this.#filledAt) / 1000) * this.#perSecond);
-      this.#filledAt = now;
-    }
+    const now = performance.now();
+    this.#tokens = Math.min(this.#burst, this.#tokens + ((now - this.#filledAt) / 1000) * this.#perSecond);
+    this.#filledAt = now;
     this.#tokens -= tokens;
     return this.#tokens >= 0;
   }
@@ -85,12 +80,12 @@ const streamsPerNuisance = 256;
 export class FloodGuard {
   readonly #minPingIntervalMs: number;
   /** The rate limit for frames that are only acknowledged or ignored, and that do not advance any request. */
-  readonly #nuisances = new RateLimit({ burst: 5000, perSecond: 500 });
+  readonly #nuisances = new RateLimit({ burst: 7500, perSecond: 500 });
   /**
    * The rate limit for streams that are reset before a response is sent. It counts the client's resets, and the
    * server's resets that a client error causes. Each such stream may already have started work.
    */
-  readonly #resets = new RateLimit({ burst: 2000, perSecond: 200 });
+  readonly #resets = new RateLimit({ burst: 3000, perSecond: 200 });
   /**
    * The IDs of streams that this side recently reset. Frames may still arrive for them, because the peer may not have
    * seen the reset yet.

@@ -5,6 +5,7 @@ import { createStore } from '@flotilla/mvcc';
 import t from 'tap';
 import { execute } from '../support/server.ts';
 import { createTestHub } from '../support/watching.ts';
+import { exceeded, kibibyte, mebibyte, refuseIf, testBoundaries } from '@flotilla/base/test/support/boundaries';
 
 t.test('a watch stream frees the responses that it has sent, even if its queue never empties', async (t) => {
   const store = createStore();
@@ -32,4 +33,25 @@ t.test('a watch stream frees the responses that it has sent, even if its queue n
   // V8's compiler may still refer to a few of them.
   t.ok(retained < 50, `${retained} of the sent responses are retained`);
   t.equal(hub.pendingEvents, 200);
+});
+
+testBoundaries(t, {
+  'the bytes of events that are queued for a watch stream that is not read': {
+    limit: 8 * mebibyte,
+    margin: 256 * kibibyte,
+    async attempt(bytes) {
+      const store = createStore();
+      const { hub } = createTestHub(store);
+      const sink = { write: () => false, drained: () => new Promise<void>(() => undefined), end: () => undefined };
+      const header = () => ({ clusterId: 11n, memberId: 12n, raftTerm: 3 });
+      const [key, value] = [Buffer.from('a'), Buffer.alloc(64 * kibibyte)];
+      hub.openStream({ header, maxFragmentBytes: Infinity, sink }).receive({ create_request: { key } });
+      for (let index = 0; index < bytes / value.length; index++) {
+        execute(store, { type: 'put', request: { key, value } });
+        await setImmediate();
+      }
+      refuseIf(hub.slowWatcherCount > 0);
+    },
+    refusal: exceeded,
+  },
 });

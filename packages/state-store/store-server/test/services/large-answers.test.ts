@@ -6,6 +6,9 @@ import t, { type Test } from 'tap';
 import { etcdserverpb, rpcServerKinds, toSafeInteger } from '@flotilla/wire';
 import type { StoreOptionValues } from '@flotilla/store-server';
 import { connect, planCluster, startAll } from '../support/cluster.ts';
+import { exceeded, refuseIf, testBoundaries } from '@flotilla/base/test/support/boundaries';
+import { createClientBudget } from '../../dist/servers.js';
+import { systemClock } from '@flotilla/base';
 
 const b = (text: string): Uint8Array => Buffer.from(text);
 const prefix = { key: b('/k/'), range_end: b('/k0') };
@@ -151,3 +154,70 @@ t.test('the JSON gateway sends a large response as the client reads it', async (
   t.equal(responses[0]?.response_range.count, '4000');
   t.same(new Set(responses[0]?.response_range.kvs.map(({ value }) => atob(value).length)), new Set([10_000]));
 });
+
+/** A key that makes a request whose only field is the key exactly this large. */
+const keyFilling = (requestBytes: number): Uint8Array => Buffer.alloc(requestBytes - 4, 'k');
+const writeDone = [{ request_put: { key: b('done') } }];
+
+/** Compares this many keys, in compares of 40,000 keys or 4,000 values each, and one for the rest. */
+async function compareKeys(
+  t: Test,
+  count: number,
+  { each, target }: { readonly each: number; readonly target: object },
+) {
+  const { client } = await filled(t, [each, 1]);
+  const compare = Array.from({ length: Math.floor(count / each) }, () => ({ ...prefix, ...target }));
+  const rest = count % each === 0 ? [] : [{ key: b('/k/000000'), range_end: b('/k/000001'), ...target }];
+  await client.kv.Txn({ compare: [...compare, ...rest], success: writeDone });
+}
+
+testBoundaries(t, {
+  'the bytes of a write': {
+    limit: 1.5 * mebibyte,
+    attempt: async (bytes, t) => (await filled(t, [0, 1])).client.kv.Put({ key: b('k'), value: keyFilling(bytes - 3) }),
+    refusal: /request is too large/u,
+  },
+  'the bytes of a read': {
+    limit: 2 * mebibyte,
+    attempt: async (bytes, t) => (await filled(t, [0, 1])).client.kv.Range({ key: keyFilling(bytes) }),
+    refusal: /larger than max/u,
+  },
+  'the keys that a write compares': {
+    limit: 5_000_000,
+    attempt: (count, t) => compareKeys(t, count, { each: 40_000, target: { target: 0, result: 1, version: 0 } }),
+    refusal: /may cover 5000000 keys/u,
+    isExpensive: true,
+  },
+  'the values that a write compares': {
+    limit: 500_000,
+    attempt: (count, t) => compareKeys(t, count, { each: 4_000, target: { target: 3, value: b('v') } }),
+    refusal: /may cover 5000000 keys/u,
+  },
+  'the MiB of a response': {
+    limit: 2_048,
+    margin: 16,
+    async attempt(mebibytes, t) {
+      const { stall } = await filled(t, [16, mebibyte], { 'max-txn-ops': 200 });
+      const success = Array.from({ length: mebibytes / 16 }, () => ({ request_range: prefix }));
+      const { stream, begun } = stall('KV/Txn', etcdserverpb.TxnRequest.encode({ success }).finish());
+      const [head] = (await begun) as [http2.IncomingHttpHeaders];
+      stream.close(http2.constants.NGHTTP2_CANCEL);
+      refuseIf(head['grpc-status'] === '8');
+    },
+    refusal: exceeded,
+  },
+});
+
+t.test(
+  "the clients' budget is a sixteenth of the memory limit, from 32 to 128 MiB, and fits four requests",
+  async (t) => {
+    const budgetOf = (limit: number, request = 1.5): number =>
+      createClientBudget({ maxRequestBytes: request * mebibyte } as never, systemClock, limit * mebibyte).maxBytes /
+      mebibyte;
+    t.strictSame(
+      [496, 512, 528, 2_032, 2_048, Infinity].map((limit) => budgetOf(limit)),
+      [32, 32, 33, 127, 128, 128],
+    );
+    t.strictSame([budgetOf(512, 8), budgetOf(512, 9)], [32, 36]);
+  },
+);

@@ -20,11 +20,14 @@ void t.test('a member disconnects a client that never finishes its TLS handshake
   await store.ready;
 
   const startOfClientHello = Buffer.from([0x16, 3, 1, 2, 0, 1]);
+  const startedMs = performance.now();
   const closings = [Buffer.alloc(0), startOfClientHello].map((bytes) => {
     const socket = connect(Number(target.split(':')[1]), '127.0.0.1').resume();
     socket.write(bytes);
     return once(socket, 'close');
   });
+  const firstClosedMs = Promise.race(closings).then(() => performance.now());
   await t.resolves(Promise.all(closings));
+  t.ok((await firstClosedMs) - startedMs > 9_000, 'but not before ten seconds have passed');
   t.equal(await put(target, { ca: files.authority.ca }), 'ok');
 });
