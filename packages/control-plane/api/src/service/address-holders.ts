@@ -3,12 +3,18 @@
  * `@flotilla/base` uses the result to allow or refuse a connection.
  */
 import { type AddressHolder, isInRanges, shortIpv6 } from '@flotilla/base';
+import type { Annotation } from '../metadata-keys.ts';
 import type { Namespace, Node, Pod, Service } from '../object.ts';
 import { isFinished } from '../pod/phase.ts';
 import { type AllowList, judgeExternalIps, requestedExternalIps } from './external-ips.ts';
 
 /** The API server notes on a namespace the level that its AdmissionConfiguration enforces there by default. */
-export const defaultEnforceAnnotation = 'flotilla.dev/default-pod-security';
+export const defaultEnforceAnnotation = 'flotilla.dev/default-pod-security' satisfies Annotation<{
+  on: 'Namespace';
+  value: 'text';
+  writer: 'administrator';
+  isPublic: false;
+}>;
 
 /**
  * Returns the Pod Security level that a namespace enforces, by its label or by default. Returns undefined if there is

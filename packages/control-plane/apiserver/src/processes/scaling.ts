@@ -1,5 +1,6 @@
 /** Decides from the load how many processes an API server should have. */
 import type { ResourceLimits } from '@flotilla/base';
+import { processExtraBytes } from '../request/client-memory.ts';
 
 /** The interval at which the load is measured, unless the server is idle. */
 export const loadPeriodMs = 1_000;
@@ -11,8 +12,6 @@ const busyPeriods = 3;
 const calmLoad = 0.3;
 const calmPeriods = 60;
 const mostProcesses = 8;
-/** The memory that a process's clients may hold, and its heap's room to grow. */
-export const processExtraBytes = 768 * 1024 ** 2;
 
 export interface Capacity extends ResourceLimits {
   /** The resident memory of the primary, whose caches a worker would copy. */

@@ -11,7 +11,6 @@
  * A fifth of the budget is kept for queues and pieces, so that unread responses can't stop the watches.
  */
 import type { Clock, Timer } from '@flotilla/base';
-import { processExtraBytes } from '../processes/scaling.ts';
 import { nextStep } from './slices.ts';
 
 /** Amounts up to this size are not counted. They are less than the TLS connection itself costs. */
@@ -24,6 +23,8 @@ const defaultMaxBytes = 320 * 1024 * 1024;
 const streamsShare = 1 / 5;
 const plentifulShare = 1 / 16;
 const leastMaxBytes = 32 * 1024 * 1024;
+/** The memory that a process's clients may hold, and its heap's room to grow. */
+export const processExtraBytes = 768 * 1024 ** 2;
 
 /** Returns the budget of a process that may use this much memory. It shrinks if the usual one would not fit. */
 export function clientMemoryFor(limitBytes: number): number {

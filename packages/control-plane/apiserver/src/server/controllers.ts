@@ -3,7 +3,7 @@
  */
 import { setMaxListeners } from 'node:events';
 import { createBackoff, errorMessageOf, sleep, unlessAborted } from '@flotilla/base';
-import { keepDefaultLevels } from '../admission/plugins/pod-security/default-level.ts';
+import { keepDefaultLevels } from '../bootstrap/default-levels.ts';
 import { plainSettings } from '../admission/plugins/pod-security/settings.ts';
 import { followStaticManifests } from '../admission/static/manifests.ts';
 import { keepAuthenticationSettings } from '../aggregation/authentication-settings.ts';

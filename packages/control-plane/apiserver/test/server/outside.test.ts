@@ -26,7 +26,7 @@ const tunnels: string[] = [];
 const proxy = createServer().on('connect', ({ url, headers }, client) => {
   tunnels.push(`${url} ${headers['proxy-authorization']}`);
   client.write('HTTP/1.1 200 OK\r\n\r\n');
-  void joinSockets(client, connect(port, '127.0.0.1'));
+  joinSockets(client, connect(port, '127.0.0.1'));
 });
 await once(proxy.listen(0, '127.0.0.1'), 'listening');
 const proxyUrl = `http://ann:secret@127.0.0.1:${(proxy.address() as AddressInfo).port}`;

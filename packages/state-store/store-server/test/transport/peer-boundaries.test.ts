@@ -21,7 +21,12 @@ import { peerHandlers } from '../../dist/transport/peer-handlers.js';
 
 const hello: Readonly<Record<string, string>> = {
   protocol: '1',
-  ...{ cluster: '1', from: '2', to: '3', 'last-index': '1', term: '1', revision: '1' },
+  cluster: '1',
+  from: '2',
+  to: '3',
+  'last-index': '1',
+  term: '1',
+  revision: '1',
   history: '0'.repeat(16),
   'peer-urls': 'http://127.0.0.1:2380',
 };

@@ -24,7 +24,6 @@ import {
   admissionRejection,
 } from '../../plugin.ts';
 import { type AnyContainer, type PodLike, allContainers } from './check.ts';
-import { withDefaultLevel } from './default-level.ts';
 import {
   type Policy,
   type Standard,
@@ -34,7 +33,7 @@ import {
   standardText,
   findPodSecurityViolations,
 } from './policy.ts';
-import type { Exemptions, PodSecuritySettings } from './settings.ts';
+import { type Exemptions, type PodSecuritySettings, withDefaultLevel } from './settings.ts';
 
 /**
  * Maps a resource to a function that returns the pod template of its objects, for resources whose template is not at

@@ -2,6 +2,7 @@
  * Parses a PodSecurityConfiguration, which contains the default policy for namespaces without labels, and the
  * exemptions.
  */
+import { type KubeObject, defaultEnforceAnnotation } from '@flotilla/api';
 import { converted, list, mapping, oneOf, optional, text } from '@flotilla/base/schema';
 import { type Policy, isVersion, levels, openPolicy } from './policy.ts';
 
@@ -52,3 +53,19 @@ export const podSecuritySchema = converted(configuration, ({ defaults: given, ex
     : openPolicy;
   return { defaults, exemptions };
 });
+
+/** Returns the level that a namespace without a label enforces, or undefined if its pods may be privileged. */
+export function defaultLevelOf(name: string, { defaults, exemptions }: PodSecuritySettings): string | undefined {
+  const { level } = defaults.enforce;
+  return level === 'privileged' || exemptions.namespaces.includes(name) ? undefined : level;
+}
+
+export function withDefaultLevel(namespace: KubeObject, settings: PodSecuritySettings): KubeObject {
+  const { metadata } = namespace;
+  const level = defaultLevelOf(metadata.name, settings);
+  if (level === undefined || metadata.annotations?.[defaultEnforceAnnotation] === level) return namespace;
+  return {
+    ...namespace,
+    metadata: { ...metadata, annotations: { ...metadata.annotations, [defaultEnforceAnnotation]: level } },
+  };
+}

@@ -2,32 +2,17 @@
  * Notes on each namespace the level that the PodSecurityConfiguration enforces there by default. Kubelets, the ingress
  * controller and the proxies tell a tenant's namespace by its level, and can't read that file.
  */
-import { type Kind, type KubeObject, defaultEnforceAnnotation, isReason, namespaces } from '@flotilla/api';
+import { type Kind, defaultEnforceAnnotation, isReason, namespaces } from '@flotilla/api';
 import { errorMessageOf, sleep } from '@flotilla/base';
-import { changesBelow } from '../../../cache/store-watch.ts';
-import { buildMergePatchWrite } from '../../../registry/own-writes.ts';
-import type { Keeping } from '../../../registry/system-config-map.ts';
-import type { PodSecuritySettings } from './settings.ts';
+import { changesBelow } from '../cache/store-watch.ts';
+import { buildMergePatchWrite } from '../registry/own-writes.ts';
+import type { Keeping } from '../registry/system-config-map.ts';
+import { type PodSecuritySettings, defaultLevelOf } from '../admission/plugins/pod-security/settings.ts';
 
 const retryMs = 5_000;
 /** The namespaces are checked at most this often while they keep changing. */
 const pauseMs = 1_000;
 const resyncMs = 600_000;
-
-function defaultLevelOf(name: string, { defaults, exemptions }: PodSecuritySettings): string | undefined {
-  const { level } = defaults.enforce;
-  return level === 'privileged' || exemptions.namespaces.includes(name) ? undefined : level;
-}
-
-export function withDefaultLevel(namespace: KubeObject, settings: PodSecuritySettings): KubeObject {
-  const { metadata } = namespace;
-  const level = defaultLevelOf(metadata.name, settings);
-  if (level === undefined || metadata.annotations?.[defaultEnforceAnnotation] === level) return namespace;
-  return {
-    ...namespace,
-    metadata: { ...metadata, annotations: { ...metadata.annotations, [defaultEnforceAnnotation]: level } },
-  };
-}
 
 /**
  * Corrects the note of every namespace once. Afterwards it only adds a missing one, as on a namespace that another server
