@@ -132,7 +132,7 @@ export { type ManualClock, createManualClock } from './time/manual-clock.ts';
 export { untilSharedMoment } from './time/timer-coalescing.ts';
 export { decodeUtf8 } from './utf8.ts';
 export { homeDirectory } from './disk/home-directory.ts';
-export { type MachineMount, parseMounts } from './disk/mount-table.ts';
+export { type MachineMount, parseMounts } from './mount-table.ts';
 export { type ResourceLimits, readResourceLimits } from './limits/cgroup-limits.ts';
 export { findTemporaryDirectory } from './disk/temporary-directory.ts';
 export { explainSystemError } from './system-errors.ts';

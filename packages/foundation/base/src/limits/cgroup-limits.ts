@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { availableParallelism, freemem, totalmem } from 'node:os';
 import { dirname, join, relative } from 'node:path';
-import { parseMounts } from '../disk/mount-table.ts';
+import { parseMounts } from '../mount-table.ts';
 
 export interface ResourceLimits {
   /** The CPUs that the process may run on, or its CPU quota if that is less. It can be a fraction. */

@@ -6,7 +6,6 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
 import { errorCodeOf } from '../errors.ts';
-import type { Environment } from '../net/http-proxy.ts';
 
 const bundles = [
   '/etc/ssl/certs/ca-certificates.crt',
@@ -21,7 +20,7 @@ const directories = ['/etc/ssl/certs', '/etc/pki/tls/certs'];
  * Returns the trusted CA certificates as PEM: the machine's (or those bundled with Node.js if the machine has none),
  * plus those in `NODE_EXTRA_CA_CERTS`.
  */
-export function machineCas(env: Environment): readonly string[] {
+export function machineCas(env: Readonly<NodeJS.ProcessEnv>): readonly string[] {
   const listed = (env['SSL_CERT_DIR']?.split(':') ?? directories).flatMap((directory) =>
     ifReadable(() => readdirSync(directory)).map((name) => join(directory, name)),
   );
