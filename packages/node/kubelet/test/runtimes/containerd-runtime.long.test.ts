@@ -28,7 +28,7 @@ import {
   withContainerd,
   type Containerd,
 } from '@flotilla/runtime/test/support/containerd-bench';
-import { readProcessCgroup, childCgroup, hasSystemd, readCgroupFile, systemctl } from '@flotilla/linux';
+import { readProcessCgroup, childCgroup, hasSystemd, readCgroupFile, systemctl, whileFrozen } from '@flotilla/linux';
 import { busyboxEntries, openPrivateRegistry, packTar } from '@flotilla/oci/test/support/image-bench';
 import { isReady, openKubelet, sh, type KubeletBench } from '../support/kubelet-bench.ts';
 import { openInheritableFiles } from '@flotilla/runtime/test/support/leaked-descriptors';
@@ -129,6 +129,33 @@ t.test(
     test.equal(readCgroupFile(pod, 'pids.max'), '');
     test.equal(await systemctl('show', '--value', '--property=ActiveState', slice), 'inactive');
     test.notOk(existsSync(`/run/systemd/system.control/${slice}.d`));
+  },
+);
+
+t.test(
+  'containerd protects or omits submounts, keeps no log on request, and is frozen by cgroup',
+  withContainerd,
+  async (test) => {
+    const opening = await compliance.open();
+    test.teardown(() => opening.close());
+    const bench = createBench(compliance, opening);
+    const ofDevices = { host_path: '/dev', readonly: true };
+    const mounts = [
+      { ...ofDevices, container_path: '/plain' },
+      { ...ofDevices, container_path: '/recursive', recursive_read_only: true },
+      { ...ofDevices, container_path: '/alone', omits_submounts: true },
+    ];
+    const id = await bench.create(await bench.runPod(), 'echo secret; exec sleep 1000', { mounts, log_path: '' });
+    await bench.runtime.startContainer({ container_id: id });
+    const cmd = sh(String.raw`sed -nE 's,^[^ ]+ /(\w+)/pts \w+ (r.).*,\1 \2,p' /proc/mounts | sort -u`);
+    const { stdout } = await bench.runtime.execSync({ container_id: id, cmd, timeout: 0 });
+    test.match(Buffer.from(stdout).toString(), /^(dev rw\n)?plain rw\nrecursive ro\n$/);
+    test.equal((await bench.runtime.containerStatus({ container_id: id })).status.log_path, '');
+    const roots = opening.node.streaming.findProcesses?.({ container_id: id }) ?? [];
+    const readState = async () =>
+      ['freezer.state', 'cgroup.events'].map((file) => readCgroupFile(readProcessCgroup(roots[0] ?? 0), file)).join();
+    test.match(await whileFrozen([{ id, roots }], join(containerd.directory, 'frozen'), readState), /FROZEN|frozen 1/);
+    test.notMatch(await readState(), /FROZEN|frozen 1/);
   },
 );
 
