@@ -1,6 +1,6 @@
 # .github/workflows/test.yml: starts a cluster, applies your manifests, and waits until they are ready.
 # Flotilla is not published on npm. From a Git URL, every job builds it for a few minutes. To save those, commit the
-# tarball that `npm pack` writes in a clone, and set FLOTILLA_SOURCE to its path, such as ./vendor/flotilla-0.2.0.tgz.
+# tarball that `npm pack` writes in a clone, and set FLOTILLA_SOURCE to its path, such as ./vendor/flotilla-0.3.0.tgz.
 name: test
 on: [push, pull_request]
 

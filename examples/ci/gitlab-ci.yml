@@ -1,7 +1,7 @@
 # .gitlab-ci.yml: starts a cluster, applies your manifests, and waits until they are ready. No privileged runner is needed: without user
 # namespaces, pods are plain processes that share the job's ports.
 # Flotilla is not published on npm. From a Git URL, every job builds it for a few minutes. To save those, commit the
-# tarball that `npm pack` writes in a clone, and set FLOTILLA_SOURCE to its path, such as ./vendor/flotilla-0.2.0.tgz.
+# tarball that `npm pack` writes in a clone, and set FLOTILLA_SOURCE to its path, such as ./vendor/flotilla-0.3.0.tgz.
 cluster:
   image: node:24
   variables:

@@ -20,7 +20,7 @@ export interface Machine {
   readonly isAdopted?: boolean;
 }
 
-const runtimeVersion = 'simulated://0.2.0';
+const runtimeVersion = 'simulated://0.3.0';
 
 /** Returns true if a Node has kwok's annotation, and was not registered by a simulation. */
 export function isAdoptable({ metadata, status }: Node): boolean {

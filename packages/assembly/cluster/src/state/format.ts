@@ -6,7 +6,7 @@
  * | format | written by              | recognized by                          |
  * | ------ | ----------------------- | -------------------------------------- |
  * | 0      | commit 3678cf01         | files that earlier builds didn't write |
- * | 1      | commit b6810ad7 and 0.2 | the file `format`                      |
+ * | 1      | 0.1.0 and later         | the file `format`                      |
  */
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';

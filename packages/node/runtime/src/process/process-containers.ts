@@ -116,7 +116,7 @@ export class ProcessContainers implements RuntimeService {
     return Promise.resolve({
       version: '0.1.0',
       runtime_name: this.#options.isolation.name,
-      runtime_version: '0.2.0',
+      runtime_version: '0.3.0',
       runtime_api_version: 'v1',
     });
   }

@@ -21,7 +21,7 @@ t.test('the process runtime reports its name and readiness, and rejects an unkno
   t.strictSame(await containers.version(), {
     version: '0.1.0',
     runtime_name: 'process',
-    runtime_version: '0.2.0',
+    runtime_version: '0.3.0',
     runtime_api_version: 'v1',
   });
   t.strictSame((await containers.status()).status.conditions[0], {
