@@ -1,4 +1,8 @@
-#!/usr/bin/env node
+#!/bin/sh
+// 2>/dev/null; exec node -- "$0" "$@"
+// The shell runs the line above, and Node skips it. Without `--`, Node would take our flag --env-file as its own, and
+// obey a NODE_OPTIONS in that file. `env -S` would do the same, but BusyBox lacks it.
+//
 // This file is the `flotilla` executable. The package.json in this directory marks it as CommonJS, because Node starts
 // faster without the ES module loader.
 
