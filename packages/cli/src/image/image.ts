@@ -98,7 +98,9 @@ export async function loadArchive(
   const source = file === '-' ? process.stdin : file;
   if (server) return (await shareImages(server, source, flags.name)).map((name) => `loaded ${name} for all machines`);
   const where = isWorker(flags) ? ' for this machine only; load it on a server to share it with all machines' : '';
-  return (await withImages(flags, ({ load }) => load(source, flags.name))).map((name) => `loaded ${name}${where}`);
+  return (await withImages(flags, ({ load }) => load(source, flags.name, context.signal))).map(
+    (name) => `loaded ${name}${where}`,
+  );
 }
 
 function isWorker(flags: ImageFlags): boolean {

@@ -3,7 +3,7 @@
  * tar files of blobs, in which an `index.json` (OCI) or a `manifest.json` (Docker) lists the images.
  */
 import { createHash } from 'node:crypto';
-import { createReadStream, createWriteStream, existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
+import { createReadStream, createWriteStream, mkdirSync, readFileSync, statSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -13,6 +13,7 @@ import { extract } from 'tar-stream';
 import { detectLayerMediaType, writeWithBackpressure, readArchive } from './layers/streams.ts';
 import { digestOfStream } from './store/blobs.ts';
 import { draftPath } from './store/drafts.ts';
+import { spaceGuard } from './store/free-space.ts';
 import { parseImageConfig } from './format/image-config.ts';
 import { formatImageName, parseImageName } from './format/image-name.ts';
 import { type ImageRecord, type ImageStore, blobDigestsOf, storedImage } from './store/image-store.ts';
@@ -38,6 +39,7 @@ export interface LoadOptions {
   /** The name to give the image if the archive itself does not name it. */
   readonly name?: string | undefined;
   readonly clock: Clock;
+  readonly signal?: AbortSignal | undefined;
 }
 
 interface UnpackedFile {
@@ -67,15 +69,15 @@ interface FoundImage {
  */
 export async function loadImages(
   source: ArchiveSource,
-  { store, platform, name, clock }: LoadOptions,
+  { store, platform, name, clock, signal }: LoadOptions,
 ): Promise<readonly ImageRecord[]> {
   const file = typeof source === 'string' ? source : 'the input';
   const draft = draftPath(join(store.directory, 'archive'));
   mkdirSync(draft, { mode: 0o700 });
   const holder = { process: identifyChild(process.pid) };
   try {
-    const path = await toRegularFile(source, draft);
-    const members = await unpackMembers({ path, file }, draft);
+    const path = await toRegularFile(source, draft, signal);
+    const members = await unpackMembers({ path, file }, draft, signal);
     const images = imagesOf(members, platform);
     const files = new Map(
       [...members.values()].flatMap((one) => ('digest' in one ? [[one.digest, one] as const] : [])),
@@ -124,12 +126,24 @@ export async function loadImages(
 }
 
 /** Saves a stream or a pipe in `directory`, because detecting the compression reads an archive's first bytes twice. */
-async function toRegularFile(source: ArchiveSource, directory: string): Promise<string> {
-  if (typeof source === 'string' && !(existsSync(source) && statSync(source).isFIFO())) return source;
+async function toRegularFile(source: ArchiveSource, directory: string, signal?: AbortSignal): Promise<string> {
+  if (typeof source === 'string') {
+    const stats = statSync(source, { throwIfNoEntry: false });
+    if (stats?.isCharacterDevice()) throw new OperatingError('IMAGE_ARCHIVE_INVALID', `${source} is a device`);
+    if (!stats?.isFIFO()) return source;
+  }
   const path = join(directory, 'input');
+  const beforeWrite = spaceGuard(directory);
   await pipeline(
     typeof source === 'string' ? createReadStream(source) : source,
+    async function* (chunks: AsyncIterable<Buffer>) {
+      for await (const chunk of chunks) {
+        beforeWrite(chunk.length);
+        yield chunk;
+      }
+    },
     createWriteStream(path, { mode: 0o600 }),
+    { signal },
   );
   return path;
 }
@@ -138,6 +152,7 @@ async function toRegularFile(source: ArchiveSource, directory: string): Promise<
 async function unpackMembers(
   { path: from, file }: { readonly path: string; readonly file: string },
   directory: string,
+  signal?: AbortSignal,
 ): Promise<Members> {
   const members = new Map<string, Member>();
   let fileCount = 0;
@@ -167,12 +182,16 @@ async function unpackMembers(
     }
   })();
   const feeding = (async () => {
-    for await (const chunk of readArchive(from)) await writeWithBackpressure(archive, chunk);
+    for await (const chunk of readArchive(from)) {
+      signal?.throwIfAborted();
+      await writeWithBackpressure(archive, chunk);
+    }
     archive.end(undefined);
   })();
   try {
     await Promise.all([listing, feeding]);
   } catch (error) {
+    signal?.throwIfAborted();
     throw new OperatingError('IMAGE_ARCHIVE_INVALID', `${file} is not an image archive: ${errorMessageOf(error)}`, {
       cause: error,
     });

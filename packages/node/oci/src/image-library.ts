@@ -60,7 +60,7 @@ export interface ImageLibrary {
    * @param name the name to use if the archive does not name its image
    * @throws OperatingError `IMAGE_ARCHIVE_INVALID` or `IMAGE_NAME_INVALID`
    */
-  load(source: ArchiveSource, name?: string): Promise<readonly string[]>;
+  load(source: ArchiveSource, name?: string, signal?: AbortSignal): Promise<readonly string[]>;
   /**
    * Yields an archive of the given images, in a format that `load` can import.
    * @throws OperatingError `IMAGE_NOT_FOUND` or `IMAGE_NAME_INVALID`
@@ -176,8 +176,8 @@ export function openImageLibrary(options: ImageLibraryOptions): ImageLibrary {
     },
     resolve: async (image, request) => (await locate(image, request)).id,
     locate,
-    async load(source, name) {
-      const records = await loadImages(source, { store, platform, name, clock });
+    async load(source, name, signal) {
+      const records = await loadImages(source, { store, platform, name, clock, signal });
       return records.map((record) => record.name);
     },
     save: (images) =>

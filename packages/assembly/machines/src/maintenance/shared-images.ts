@@ -35,7 +35,7 @@ export function shareImages(
   const { state, clock } = context;
   return withApi(context, async (api) => {
     const library = openImageLibrary({ directory: state.sharedImages, clock });
-    const names = await library.load(archive, name);
+    const names = await library.load(archive, name, context.signal);
     const images = library.store
       .list()
       .filter((record) => names.includes(record.name))

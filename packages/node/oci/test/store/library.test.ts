@@ -457,3 +457,11 @@ t.test(
     t.strictSame([list('.').length, list('names'), list('holds')], [4, [], []]);
   },
 );
+
+t.test('loading refuses a device, and an endless stream ends when the signal is aborted', async (t) => {
+  const { library } = openLibrary(t);
+  t.match(await describeFailure(library.load('/dev/zero')), '/dev/zero is a device');
+  const stop = new AbortController();
+  const endless = new Readable({ read: () => stop.abort() });
+  await t.rejects(library.load(endless, 'a', stop.signal), { name: 'AbortError' });
+});
