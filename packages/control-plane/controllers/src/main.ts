@@ -49,8 +49,8 @@ export const createControllersDaemon = (host: ControllersHost = {}): Daemon<type
       spreadsWrites: true,
       metrics,
     } as const;
-    const rootCa = await readFlag(flags, 'root-ca-file');
-    const serviceAccountKey = await readFlag(flags, 'service-account-private-key-file');
+    const rootCa = readFlag(flags, 'root-ca-file');
+    const serviceAccountKey = readFlag(flags, 'service-account-private-key-file');
     const certificateAuthority = await readAuthority(flags, 'cluster-signing');
     const kubeletServingAuthority = await readAuthority(flags, 'cluster-signing-kubelet-serving');
     const certificateLifeMs = durationMs(flags['cluster-signing-duration']);
@@ -124,8 +124,8 @@ async function readAuthority(
   flags: Readonly<Partial<Record<`${Signer}-${'cert' | 'key'}-file`, string | undefined>>>,
   signer: Signer,
 ): Promise<ControllersOptions['certificateAuthority']> {
-  const certificate = await readFlag(flags, `${signer}-cert-file`);
-  const key = await readFlag(flags, `${signer}-key-file`);
+  const certificate = readFlag(flags, `${signer}-cert-file`);
+  const key = readFlag(flags, `${signer}-key-file`);
   if (certificate !== undefined && key !== undefined) return { certificate, key };
   if (certificate === undefined && key === undefined) return undefined;
   throw new OperatingError('INVALID_OPTIONS', `--${signer}-cert-file and --${signer}-key-file must be set together`);

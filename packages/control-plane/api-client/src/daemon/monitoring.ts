@@ -171,7 +171,7 @@ async function secureServing(
     ends.push(() => client.close());
     return client;
   };
-  const [certificate, key] = [await readFlag(flags, 'tls-cert-file'), await readFlag(flags, 'tls-private-key-file')];
+  const [certificate, key] = [readFlag(flags, 'tls-cert-file'), readFlag(flags, 'tls-private-key-file')];
   if ((certificate === undefined) !== (key === undefined)) {
     throw new OperatingError('INVALID_OPTIONS', '--tls-cert-file and --tls-private-key-file must be set together');
   }
@@ -196,8 +196,8 @@ async function trustedClients(
   { client, logger }: Pick<Monitored, 'client' | 'logger'>,
   ends: EndStep[],
 ): Promise<SecureServing['trusted']> {
-  const clientCa = await readFlag(flags, 'client-ca-file');
-  const ca = await readFlag(flags, 'requestheader-client-ca-file');
+  const clientCa = readFlag(flags, 'client-ca-file');
+  const ca = readFlag(flags, 'requestheader-client-ca-file');
   const frontProxy = ca === undefined ? undefined : { ca, ...frontProxyNames(flags) };
   // Validate the settings here, so that a CA file without certificates fails at startup instead of at the first
   // connection.
@@ -240,10 +240,10 @@ function namesIn(json: string): readonly string[] | undefined {
  * Reads the file that a flag names. Returns undefined if the flag is not set.
  * @throws OperatingError `INVALID_OPTIONS` if the file cannot be read
  */
-export async function readFlag<T extends string>(
+export function readFlag<T extends string>(
   flags: Readonly<Partial<Record<T, string | undefined>>>,
   name: T,
-): Promise<string | undefined> {
+): string | undefined {
   const path = flags[name];
   if (path === undefined) return undefined;
   try {

@@ -6,6 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
 import { dirname, resolve } from 'node:path';
+import { readTextFile } from '@flotilla/base/text-file';
 import { networkReport } from '@flotilla/api';
 import {
   type Clock,
@@ -345,10 +346,10 @@ function privatePathsOf(flags: KubeletFlags): readonly string[] {
  */
 async function readTls(flags: KubeletFlags): Promise<KubeletTls & { readonly clientCa: string }> {
   const problems: string[] = [];
-  const read = async (flag: 'tls-cert-file' | 'tls-private-key-file' | 'client-ca-file'): Promise<string> => {
+  const read = (flag: 'tls-cert-file' | 'tls-private-key-file' | 'client-ca-file'): string => {
     const file = flags[flag];
     try {
-      if (file !== undefined) return await readFile(file, 'utf8');
+      if (file !== undefined) return readTextFile(file);
       problems.push(`--${flag} is required: the kubelet serves HTTPS, to known clients only`);
     } catch (error) {
       problems.push(`--${flag}: ${errorMessageOf(error)}`);
@@ -359,12 +360,12 @@ async function readTls(flags: KubeletFlags): Promise<KubeletTls & { readonly cli
     const isGiven = flags['tls-cert-file'] !== undefined || flags['tls-private-key-file'] !== undefined;
     if (!isGiven && flags['rotate-server-certificates']) return { cert: undefined, key: undefined };
     if (isGiven || flags.config === undefined)
-      return { cert: await read('tls-cert-file'), key: await read('tls-private-key-file') };
+      return { cert: read('tls-cert-file'), key: read('tls-private-key-file') };
     // Use a self-signed certificate, because kubeadm does not give its kubelets a serving certificate.
     const { certificate, key } = await selfSignedCertificate();
     return { cert: certificate, key };
   };
-  const tls = { ...(await servingPair()), clientCa: await read('client-ca-file') };
+  const tls = { ...(await servingPair()), clientCa: read('client-ca-file') };
   if (problems.length > 0) throw new OperatingError('INVALID_OPTIONS', problems.join('\n'));
   return tls;
 }

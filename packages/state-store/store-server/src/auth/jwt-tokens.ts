@@ -4,7 +4,7 @@
  * are rejected.
  */
 import { type KeyObject, createPrivateKey, createPublicKey } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { readFileBytes } from '@flotilla/base/text-file';
 import { type Clock, OperatingError, errorMessageOf } from '@flotilla/base';
 import { toRpcError } from '@flotilla/mvcc';
 import { clampInteger } from '@flotilla/wire';
@@ -73,7 +73,7 @@ export function jwtTokens(
 
 function read(option: string, file: string): Uint8Array & Buffer {
   try {
-    return readFileSync(file);
+    return readFileBytes(file);
   } catch (error) {
     throw invalid(`${option} can't be read (${errorMessageOf(error)})`, error);
   }

@@ -6,7 +6,7 @@
  *     /_etcd/registry/TOKEN/_config/size    3
  *     /_etcd/registry/TOKEN/members/ID      m1=http://10.0.0.1:2380
  */
-import { readFileSync } from 'node:fs';
+import { readTextFile } from '@flotilla/base/text-file';
 import { type Clock, type Logger, decodeUtf8, errorMessageOf, sleep } from '@flotilla/base';
 import { createOutsideHttps } from '@flotilla/base/outside-https';
 import {
@@ -149,7 +149,7 @@ function channelTo(endpoint: string, service: DiscoveryService): Parameters<type
 }
 
 function contextOf({ certFile, keyFile, caFile, verifies }: DiscoveryService): ChannelContext {
-  const read = (path: string | undefined): string | undefined => (path ? readFileSync(path, 'utf8') : undefined);
+  const read = (path: string | undefined): string | undefined => (path ? readTextFile(path) : undefined);
   const context = createOutsideHttps(process.env).secureContext({
     cert: read(certFile),
     key: read(keyFile),

@@ -5,7 +5,8 @@
  * Invariant: `current` is always a valid value. While the files are being replaced or are invalid, the last valid value
  * is kept, and the error is logged once per change of the files.
  */
-import { readFileSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
+import { readFileBytes } from '@flotilla/base/text-file';
 import { type Logger, OperatingError, errorMessageOf } from '@flotilla/base';
 
 export interface RenewedFilesOptions<T> {
@@ -60,7 +61,7 @@ export class RenewedFiles<T> {
   }
 
   #read(): T {
-    return this.#options.parse(this.#options.files.map((file) => readFileSync(file)));
+    return this.#options.parse(this.#options.files.map((file) => readFileBytes(file)));
   }
 }
 
