@@ -31,7 +31,7 @@ export interface Scaling {
 /** Half of the cores are left for the store, the controllers and the pods. */
 const maxProcessesFor = (cores: number): number => Math.max(1, Math.min(Math.floor(cores / 2), mostProcesses));
 
-/** What is free now is not enough under a memory limit, because the running processes may yet fill their budgets. */
+/** Free memory alone is not enough under a memory limit, because the running processes may yet fill their budgets. */
 function hasRoomFor(count: number, { cores, availableBytes, memoryLimitBytes, ownBytes }: Capacity): boolean {
   const isFree = availableBytes > 2 * ownBytes + processExtraBytes;
   return count <= maxProcessesFor(cores) && isFree && count * (ownBytes + processExtraBytes) <= memoryLimitBytes;

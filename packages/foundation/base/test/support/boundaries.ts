@@ -13,7 +13,7 @@ export interface Boundary {
   attempt(amount: number, t: Test): unknown;
   /** Matches the message of the refusal. */
   readonly refusal: RegExp;
-  /** By how much both attempts may raise the process's resident memory. Default: 256. */
+  /** The most that both attempts may add to the process's resident memory, in MiB. Default: 256. */
   readonly maxMebibytes?: number;
   readonly isExpensive?: boolean;
 }

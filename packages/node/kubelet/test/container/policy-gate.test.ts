@@ -32,7 +32,7 @@ await t.test('only the pods that an unenforced NetworkPolicy selects wait, and t
   report({ namespace: 'default', name: 'closed', podSelector: {} });
   await bench.createPod('db', spec);
   const held = await bench.podUntil('db', (pod) => waitingOf(pod)?.reason === 'NetworkPolicyNotEnforced');
-  t.match(waitingOf(held)?.message, /NetworkPolicy closed: no nft\. Install nftables/);
+  t.match(waitingOf(held)?.message, /NetworkPolicy closed: no nft\. Policies need .* nftables/);
   report({ namespace: 'default', name: 'closed', podSelector: { matchLabels: { app: 'other' } } });
   await t.resolves(bench.podUntil('db', ({ status }) => status?.phase === 'Succeeded'));
 });
