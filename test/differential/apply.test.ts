@@ -196,6 +196,7 @@ await t.test("the first apply leaves the fields of Flotilla's components and of 
     },
   });
   const node = (labels: object) => ({ apiVersion: 'v1', kind: 'Node', metadata: { name: 'one', labels } });
+  const owned = { apiVersion: 'v1', kind: 'Secret', metadata: { name: 'owned' } };
   const settings = {
     apiVersion: 'v1',
     kind: 'ConfigMap',
@@ -203,11 +204,15 @@ await t.test("the first apply leaves the fields of Flotilla's components and of 
   };
   const before = toText([
     deployment([{ name: 'DROPPED' }]),
-    node({ dropped: '' }),
+    { ...node({ 'node-role.kubernetes.io/db': '' }), spec: { taints: [{ key: 'db', effect: 'NoSchedule' }] } },
+    {
+      ...owned,
+      metadata: { name: 'owned', ownerReferences: [{ apiVersion: 'v1', kind: 'Node', name: 'one', uid: '1' }] },
+    },
     { ...settings, data: { dns: 'enabled' } },
   ]);
   await createAsBefore('default', before);
-  const [web = '', one = '', addons = ''] = pathsIn('default', before).map(({ path }) => path);
+  const [web = '', one = '', secret = '', addons = ''] = pathsIn('default', before).map(({ path }) => path);
   const restart = { annotations: { 'kubectl.kubernetes.io/restartedAt': 'noon' } };
   const role = { 'node-role.kubernetes.io/control-plane': '' };
   await merge(web, 'flotilla', { spec: { template: { metadata: restart } } });
@@ -216,15 +221,16 @@ await t.test("the first apply leaves the fields of Flotilla's components and of 
   const label = { type: 'application/merge-patch+json', body: { metadata: { labels: { program: 'kept' } } } } as const;
   const { resourceVersion } = (await client.patch({ namespace: 'default', name: 'web' }, label)).metadata;
 
-  const after = [{ ...deployment([]), metadata: { name: 'web', resourceVersion } }, node({}), settings];
-  t.strictSame(await apply('default', toText(after)), ['configured', 'configured', 'unchanged']);
+  const after = [{ ...deployment([]), metadata: { name: 'web', resourceVersion } }, node({}), owned, settings];
+  t.strictSame(await apply('default', toText(after)), ['configured', 'configured', 'configured', 'unchanged']);
   const {
     metadata,
     spec: { template },
   } = await client.get({ namespace: 'default', name: 'web' });
   t.strictSame([metadata.labels, template.metadata?.annotations], [{ program: 'kept' }, restart.annotations]);
   t.equal(template.spec?.containers[0]?.env, undefined);
-  t.hasStrict(await send('GET', one), { spec: { unschedulable: true } });
+  t.strictSame(((await send('GET', one)) as Stored)['spec'], { unschedulable: true });
+  t.notMatch(JSON.stringify(await send('GET', secret)), 'ownerReferences');
   t.strictSame(((await send('GET', one)) as Stored).metadata.labels, role);
   t.hasStrict(await send('GET', addons), { data: { dns: 'enabled' } });
 });
@@ -239,6 +245,7 @@ await t.test('lists and merge keys are read as kubectl reads them', { skip }, as
     '<<: *a, <<: *b',
     '"<<": text',
     'z: own, <<: {<<: *b, w: c}',
+    'whole: 1e18, negative: -1.5e17',
   ];
   const text = [
     '{apiVersion: v1, kind: ConfigMapList, items: [{metadata: {name: untyped}}]}',

@@ -51,3 +51,8 @@ void t.test('parseManifests reads YAML scalars and merge keys the same way as ku
   ]);
   t.end();
 });
+
+void t.test('a manifest that is indented with no-break spaces is refused with their line', async (t) => {
+  const text = 'apiVersion: v1\nkind: Pod\nmetadata:\n\u00A0\u00A0name: a\n';
+  t.throws(() => parseManifests(text, 'm.yaml'), /has no metadata.name; line 4 has a no-break space/);
+});

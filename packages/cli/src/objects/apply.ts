@@ -24,16 +24,37 @@ export async function applyManifests(
 ): Promise<void> {
   const resources = await discoverResources(connection);
   const rejections: { readonly code: string; readonly text: string }[] = [];
-  for (const manifest of manifests) {
-    const { apiVersion, kind, name } = manifest;
-    try {
-      const outcome = await applyLikeKubectl(connection, manifest, { ...options, resources });
-      if (outcome !== 'skipped')
-        options.tell(`${qualifiedKind(findKind(resources, apiVersion, kind))}/${name} ${outcome}`);
-    } catch (error) {
-      if (!(error instanceof OperatingError) || error.code === 'API_UNREACHABLE') throw error;
-      rejections.push({ code: error.code, text: `${kind} ${name}: ${error.message}` });
+  for (const batch of splitIntoBatches(manifests)) {
+    const results = await Promise.allSettled(
+      batch.map((one) => applyLikeKubectl(connection, one, { ...options, resources })),
+    );
+    for (const [index, result] of results.entries()) {
+      const { apiVersion, kind, name } = batch[index] as Manifest;
+      if (result.status === 'rejected') {
+        const error: unknown = result.reason;
+        if (!(error instanceof OperatingError) || error.code === 'API_UNREACHABLE') throw error;
+        rejections.push({ code: error.code, text: `${kind} ${name}: ${error.message}` });
+      } else if (result.value !== 'skipped') {
+        options.tell(`${qualifiedKind(findKind(resources, apiVersion, kind))}/${name} ${result.value}`);
+      }
     }
   }
   if (rejections[0]) throw new OperatingError(rejections[0].code, rejections.map(({ text }) => text).join('\n'));
+}
+
+/** Each concurrent request opens a connection, which pays off only in a file of more objects than this. */
+const sequentialMax = 32;
+const batchMax = 8;
+
+/** Groups neighbors that can be applied at the same time: different objects of one kind. */
+function splitIntoBatches(manifests: readonly Manifest[]): readonly (readonly Manifest[])[] {
+  const size = manifests.length > sequentialMax ? batchMax : 1;
+  const batches: Manifest[][] = [];
+  for (const manifest of manifests) {
+    const last = batches.at(-1);
+    const isIndependent = ({ kind, name }: Manifest): boolean => kind === manifest.kind && name !== manifest.name;
+    if (last && last.length < size && last.every(isIndependent)) last.push(manifest);
+    else batches.push([manifest]);
+  }
+  return batches;
 }

@@ -168,6 +168,18 @@ void t.test('flotilla apply removes what the file has dropped, and goes on after
   t.strictSame((await api.client.resource(configMaps).get({ namespace: 'default', name: 'a' })).data, { kept: '1' });
 });
 
+void t.test('flotilla apply reports many objects in their order, and the last version of an object wins', async (t) => {
+  const api = await serveApi(t);
+  const items = Array.from({ length: 40 }, (_, i) => map(`m${i >> 1}`, {}, { version: String(i) }));
+  t.equal(
+    await output(`apply -f ${write('many.json', { apiVersion: 'v1', kind: 'List', items })}`),
+    items.map((_, i) => `configmap/m${i >> 1} ${i % 2 ? 'configured' : 'created'}\n`).join(''),
+  );
+  t.strictSame((await api.client.resource(configMaps).get({ namespace: 'default', name: 'm7' })).data, {
+    version: '15',
+  });
+});
+
 void t.test("flotilla delete uses background propagation, so that a Deployment's pods are not orphaned", async (t) => {
   const api = await serveApi(t);
   await api.put(workload('Deployment', 'web'));

@@ -75,27 +75,30 @@ function isOwnSettings({ kind, metadata: { namespace, name } }: KubeObject): boo
 }
 
 /** Returns the fields that Flotilla itself may have written under the name `flotilla`. */
-function componentFields({ kind, metadata: { labels = {}, annotations = {} } }: KubeObject): readonly Path[] {
+function componentFields({ kind, metadata: { annotations = {} } }: KubeObject): readonly Path[] {
   const inLabels = (key: string): Path => ['metadata', 'labels', key];
   const inAnnotations = (key: string): Path => ['metadata', 'annotations', key];
   const ownAnnotations = Object.keys(annotations).filter((key) => key.startsWith(ownPrefix));
-  // A restore links an object to its owners.
-  const owners = ['metadata', 'ownerReferences'];
   switch (kind) {
     case 'Node': {
-      const configured = JSON.parse(annotations[nodeSettingsAnnotation] ?? '{}') as { readonly labels?: object };
-      const roles = Object.keys(labels).filter((key) => key.startsWith('node-role.kubernetes.io/'));
-      const ownLabels = [...roles, ...Object.keys(configured.labels ?? {})];
-      return [['spec'], ...ownLabels.map(inLabels), ...ownAnnotations.map(inAnnotations)];
+      const settings = annotations[nodeSettingsAnnotation];
+      const configured = JSON.parse(settings ?? '{}') as { readonly labels?: object };
+      const ownLabels = ['node-role.kubernetes.io/control-plane', ...Object.keys(configured.labels ?? {})];
+      const inSpec = ['podCIDR', 'podCIDRs', 'unschedulable', ...(settings === undefined ? [] : ['taints'])];
+      return [
+        ...inSpec.map((field) => ['spec', field]),
+        ...ownLabels.map(inLabels),
+        ...ownAnnotations.map(inAnnotations),
+      ];
     }
     case 'PersistentVolume':
-      return [['spec', 'claimRef'], ['spec', 'nodeAffinity'], ...ownAnnotations.map(inAnnotations)];
+      return [['spec', 'claimRef'], ...ownAnnotations.map(inAnnotations)];
     case 'PersistentVolumeClaim': {
       const keys = [awaitingDataAnnotation, resumeClaimAnnotation, selectedNodeAnnotation, volumePerNodeAnnotation];
-      return [owners, ['spec', 'volumeName'], ['spec', 'storageClassName'], ...keys.map(inAnnotations)];
+      return [['spec', 'volumeName'], ['spec', 'storageClassName'], ...keys.map(inAnnotations)];
     }
     default:
       // `image build` restarts the workloads that run the image.
-      return [owners, ['spec', 'template', ...inAnnotations('kubectl.kubernetes.io/restartedAt')]];
+      return [['spec', 'template', ...inAnnotations('kubectl.kubernetes.io/restartedAt')]];
   }
 }

@@ -5,7 +5,7 @@
 import { type JsonObject, OperatingError, errorMessageOf, isRecord, stringOrEmpty } from '@flotilla/base';
 import { decodeText, readDescriptor, readTextFile } from '@flotilla/base/text-file';
 import { failInFile } from '@flotilla/base/config-file';
-import { flattenLists, parseYamlStream } from '@flotilla/base/parse-yaml';
+import { describeFalseSpace, flattenLists, parseYamlStream } from '@flotilla/base/parse-yaml';
 import { manifestFiles } from './manifest-files.ts';
 
 export interface Manifest {
@@ -50,7 +50,8 @@ export function parseManifests(source: string, file: string): readonly Manifest[
       else manifests.push(manifest);
     }
   }
-  if (problems.length > 0) throw new OperatingError('MANIFEST_INVALID', problems.join('\n'));
+  if (problems.length > 0)
+    throw new OperatingError('MANIFEST_INVALID', problems.join('\n') + describeFalseSpace(source));
   return manifests;
 }
 

@@ -150,8 +150,8 @@ function describeError({ reason, mark }: YAMLException): string {
 /** Matches a character that looks like a space, or like nothing, in an indentation or after a colon or a dash. */
 const falseSpace = /[\u00A0\u2000-\u200B\u202F\u205F\u3000](?<=(?:^[ \t]{0,200}|[:-]).)/m;
 
-/** Text that was pasted from a web page often has such spaces, and the parser then fails on a later line. */
-function describeFalseSpace(text: string): string {
+/** Returns a hint to append to an error, or nothing. Text from a web page often has such spaces, which fail elsewhere. */
+export function describeFalseSpace(text: string): string {
   const found = falseSpace.exec(text);
   if (!found) return '';
   const line = text.slice(0, found.index).split('\n').length;

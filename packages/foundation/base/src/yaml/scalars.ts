@@ -1,5 +1,5 @@
 /** Gives plain YAML scalars their types. Each format does that as the program that defined it does. */
-import { toJsonNumber } from '../exact-json.ts';
+import { parseExactJson, toJsonNumber } from '../exact-json.ts';
 
 /** Returns the value of a scalar that has neither quotes nor a tag. A string is returned unchanged. */
 export type ScalarRules = (text: string) => unknown;
@@ -31,6 +31,8 @@ export const goScalars: ScalarRules = (text) => parseGoNumber(text) ?? matchBool
 export const kubernetesScalars: ScalarRules = (text) => {
   if (nonFinitePattern.test(text)) return Number(text.replace(/\.inf/i, 'Infinity'));
   const value = matchBoolean(text, oldBooleanPattern) ?? goScalars(text);
+  // Go converts YAML to JSON, in which a float such as 1e18 has only digits, and so becomes an integer.
+  if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER) return parseExactJson(String(value));
   return typeof value === 'bigint' ? toJsonNumber(value) : value;
 };
 
