@@ -246,7 +246,7 @@ void t.test('a busy ingress controller uses up to eight cores by default, and ne
     ['--max-processes=20', 2, 19, 15, undefined],
   ] as const) {
     const { run, options, invoke, calls } = await createIngress({
-      availableParallelism: () => cores,
+      readResourceLimits: () => ({ cores }),
       getPriority: () => niceness,
     });
     await run(line);
