@@ -274,7 +274,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
       ],
       'e2e/workloads/dashboard.long.test.ts': [
         'the dashboard page fits the width of a phone and of a laptop',
-        'the dashboard shows additional pages when the compose, capacity and multicluster add-ons are enabled',
+        'the dashboard shows additional pages when the compose and capacity add-ons are enabled',
         'the dashboard can open the list of every kind, and the first object in each list',
         'the dashboard restarts a StatefulSet and rolls it back',
         'the dashboard restarts a DaemonSet and rolls it back',

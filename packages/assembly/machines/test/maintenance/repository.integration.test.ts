@@ -134,7 +134,7 @@ await t.test(
         renameSync(access.location, '/var/lib/unmounted');
         t.equal(
           await describeFailure(schedule({ access })),
-          "REPOSITORY_MISSING: the cluster's repository is not there: check that its disk is mounted on this machine; if it is lost for good, run `flotilla backup schedule --off`, and then this command again",
+          "REPOSITORY_MISSING: the cluster's repository is not there: this machine has no repository in /var/lib/repository: check that its disk is mounted here. If it is lost for good, run `flotilla backup schedule --off`, and then this command again",
         );
         renameSync('/var/lib/unmounted', access.location);
         writeFileSync(`${access.location}/fail-cat`, 'wrong password');
