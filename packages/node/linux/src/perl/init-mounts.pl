@@ -211,8 +211,6 @@ sub leave_stage {
   try_mount($stage, path_of($target), '', 'move') or die "failed to mount $source at $path: $!\n";
 }
 
-sub recursion_of { ($_[0] // '') =~ /norec/ ? 0 : AT_RECURSIVE }
-
 sub mount_bind {
   my ($source, $path, $options, $propagates) = @_;
   my ($opened, $stage) = open_source($source);

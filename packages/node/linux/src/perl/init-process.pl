@@ -14,6 +14,9 @@ sub syscall_number { $syscall_numbers{ $_[0] } + 0 }
 sub try_call { my ($name, @arguments) = @_; syscall(syscall_number($name), @arguments) != -1 }
 sub call { &try_call or die "$_[0]: $!\n" }
 
+# Returns the flag that makes a clone of a mount include the mounts below it, unless the options have `norec`.
+sub recursion_of { ($_[0] // '') =~ /norec/ ? 0 : AT_RECURSIVE }
+
 sub statfs_of {
   my ($path, $result) = ($_[0], "\0" x SIZEOF_STATFS);
   syscall(syscall_number('statfs'), $path, $result) == 0 or die "statfs: $!\n";
