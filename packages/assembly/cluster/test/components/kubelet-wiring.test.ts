@@ -14,8 +14,8 @@ async function createKubelet(more: object = {}) {
   const r = createRecorder();
   const { createKubeletDaemon } = await importWithFakes<typeof Kubelet>('../../../node/kubelet/dist/daemon/daemon.js', {
     hostname: () => 'Host',
-    readFile: async (file: string, encoding?: string) =>
-      file === '/etc/resolv.conf' ? refuse() : `${encoding} ${file}`,
+    readFile: async (file: string) => (file === '/etc/resolv.conf' ? refuse() : file),
+    readTextFile: (file: string) => `utf8 ${file}`,
     readImageServers: (files: object) => files,
     readRegistrySettings: r.record('registries'),
     setOwnOomScore: r.record('oom', 'denied'),
