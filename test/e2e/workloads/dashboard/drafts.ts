@@ -76,6 +76,9 @@ export async function testDrafts(t: Test, dashboard: Dashboard): Promise<void> {
     await shows(t, page.getByRole('status'), 'would accept');
     await kubectl('apply --server-side -f -', ledger(entries('b', 'c', 'd')));
     await press('Merge');
+    // The merge waits for the schema. Until it is done, Apply still belongs to the earlier draft.
+    await shows(t, editor, '- id: d');
+    await shows(t, page.getByRole('status'), 'would accept');
     await press('Apply');
     await confirm();
     const saved = await kubectl('get --raw /apis/example.net/v1/namespaces/default/ledgers/a');
