@@ -58,6 +58,8 @@ export async function testDrafts(t: Test, dashboard: Dashboard): Promise<void> {
     await kubectl('patch configmap draft -p {"data":{"theirs":"1"}}');
     await shows(t, page.getByRole('status'), 'Choose Merge');
     await press('Merge');
+    await shows(t, editor, 'theirs');
+    await shows(t, page.getByRole('status'), 'would accept');
     await press('Apply');
     await confirm();
     t.strictSame(await stored(), { own: 'new', theirs: '1' });
