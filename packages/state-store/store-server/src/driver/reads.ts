@@ -10,7 +10,8 @@ import { type StoreErrorCode, toRpcError } from '@flotilla/mvcc';
 
 /** Milliseconds after which a ReadIndex round without a response is retried. */
 const retryMs = 500;
-const maxWaiting = 65_536;
+/** Maximum number of reads that wait for a round, for its response or for the applied index. */
+const maxPending = 65_536;
 
 export interface ReadsOptions {
   readonly self: bigint;
@@ -47,6 +48,8 @@ export class Reads {
    * Reads whose ReadIndex is confirmed and that wait for the applied index to reach it, in ascending order of index.
    */
   #confirmed: { readonly index: number; readonly readers: Reader[] }[] = [];
+  /** The number of reads in `#confirmed`. */
+  #confirmedCount = 0;
 
   constructor(options: ReadsOptions) {
     this.#options = options;
@@ -70,7 +73,8 @@ export class Reads {
    */
   confirm(): Promise<void> {
     return new Promise((resolve, reject) => {
-      if (this.#waiting.length >= maxWaiting) return reject(toRpcError('busy'));
+      const pendingCount = this.#waiting.length + (this.#round?.readers.length ?? 0) + this.#confirmedCount;
+      if (pendingCount >= maxPending) return reject(toRpcError('busy'));
       this.#waiting.push({ startedMs: this.#options.clock.monotonicMs(), resolve, reject });
       this.#options.schedule();
     });
@@ -94,16 +98,27 @@ export class Reads {
     }
     const { readers } = this.#round;
     this.#round = undefined;
-    if (index <= this.#options.appliedIndex()) for (const reader of readers) reader.resolve();
-    else this.#confirmed.push({ index, readers });
+    if (index <= this.#options.appliedIndex()) {
+      for (const reader of readers) reader.resolve();
+    } else {
+      this.#confirmed.push({ index, readers });
+      this.#confirmedCount += readers.length;
+    }
     if (this.#waiting.length > 0) this.#options.schedule();
   }
 
   /** Resolves the confirmed reads whose read index is at most the newly applied `index`. */
   applied(index: number): void {
     while (this.#confirmed.length > 0 && (this.#confirmed[0]?.index ?? 0) <= index) {
-      for (const reader of this.#confirmed.shift()?.readers ?? []) reader.resolve();
+      for (const reader of this.#takeConfirmed()) reader.resolve();
     }
+  }
+
+  /** Removes the confirmed reads with the lowest index, and returns them. */
+  #takeConfirmed(): readonly Reader[] {
+    const readers = this.#confirmed.shift()?.readers ?? [];
+    this.#confirmedCount -= readers.length;
+    return readers;
   }
 
   /**
@@ -133,7 +148,7 @@ export class Reads {
       this.#waiting = this.#waiting.filter((reader) => !late(reader));
     }
     while (late(this.#confirmed[0]?.readers[0])) {
-      for (const reader of this.#confirmed.shift()?.readers ?? []) reader.reject(toRpcError('timeoutAppliedIndex'));
+      for (const reader of this.#takeConfirmed()) reader.reject(toRpcError('timeoutAppliedIndex'));
     }
   }
 
@@ -142,6 +157,7 @@ export class Reads {
     this.#waiting = [];
     this.#round = undefined;
     this.#confirmed = [];
+    this.#confirmedCount = 0;
     for (const reader of readers) reader.reject(toRpcError(code));
   }
 }

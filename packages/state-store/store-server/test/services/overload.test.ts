@@ -1,10 +1,12 @@
-/** Tests the limits with which Proposals protects a member from overload. */
+/** Tests the limits with which Proposals and Reads protect a member from overload. */
 import t from 'tap';
 import { Proposals } from '@flotilla/store-server';
 import { systemRandomness } from '@flotilla/base';
 import { createTestClock } from '@flotilla/mvcc/test/support/test-clock';
+import { mebibyte, testBoundaries } from '@flotilla/base/test/support/boundaries';
+import { Reads } from '../../dist/driver/reads.js';
 
-function begin() {
+function begin({ maxRequestBytes = 1000 } = {}) {
   const state = { applyLag: 0, hasSpace: true, nowMs: 0 };
   const clock = createTestClock();
   const proposals = new Proposals({
@@ -12,7 +14,7 @@ function begin() {
     clock,
     randomness: systemRandomness,
     requestTimeoutMs: 7000,
-    maxRequestBytes: 1000,
+    maxRequestBytes,
     schedule: () => undefined,
     applyLag: () => state.applyLag,
     quota: { hasSpaceFor: () => state.hasSpace, alarm: new Uint8Array() },
@@ -82,4 +84,65 @@ t.test('Proposals passes only its allowance to Raft, and keeps the other proposa
   t.strictSame(batchSizes, [1, 2, 3]);
   proposals.failAll('serverStopped');
   await Promise.allSettled(waiting);
+});
+
+function beginReads() {
+  const reads = new Reads({
+    self: 1n,
+    clock: { ...createTestClock(), monotonicMs: () => 0 },
+    randomness: systemRandomness,
+    requestTimeoutMs: 7000,
+    schedule: () => undefined,
+    appliedIndex: () => 0,
+  });
+  /** Starts a ReadIndex round, and returns its context. */
+  const startRound = (): string => {
+    let started = '';
+    reads.flush({ readIndex: (context: string) => ((started = context), 'accepted') } as never);
+    return started;
+  };
+  return { reads, startRound };
+}
+
+/** Makes calls that stay queued, and throws the error of the last one if it is refused. */
+async function fill(count: number, call: (index: number) => Promise<unknown>): Promise<void> {
+  for (let index = 0; index < count - 1; index++) call(index).catch(() => undefined);
+  // Only a call that is already rejected wins this race.
+  await Promise.race([call(count - 1), Promise.resolve()]);
+}
+
+const busy = /^there is no connection available$/u;
+
+testBoundaries(t, {
+  'the MiB of queued writes': {
+    limit: 256,
+    attempt(count) {
+      const { proposals } = begin({ maxRequestBytes: mebibyte });
+      const body = new Uint8Array(mebibyte);
+      return fill(count, () => proposals.submit('put', body));
+    },
+    refusal: busy,
+    // The first attempt's queue may not have been collected when the second one is full.
+    maxMebibytes: 640,
+  },
+  'linearizable reads, whatever they wait for,': {
+    limit: 65_536,
+    async attempt(count) {
+      const { reads, startRound } = beginReads();
+      // Reads that have failed, timed out or been served take no room.
+      for (const end of [() => reads.failAll('serverStopped'), () => reads.expire(7000), () => reads.applied(1)]) {
+        const ended = Promise.allSettled([reads.confirm()]);
+        reads.confirmedAt(startRound(), 1);
+        end();
+        await ended;
+      }
+      // The first 1,000 wait for the applied index, the next 1,000 for the leader, and the others for a round.
+      await fill(count, (index) => {
+        if (index === 1_000) reads.confirmedAt(startRound(), 2);
+        if (index === 2_000) startRound();
+        return reads.confirm();
+      });
+    },
+    refusal: busy,
+  },
 });
