@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import type { WriteStream } from 'node:tty';
 import { describeFailure } from '@flotilla/base/test/support/bench';
+import { withMemoryCap } from '@flotilla/base/test/support/boundaries';
 import t, { type Test } from 'tap';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { type PodExecution, execInPod, statusMaxBytes } from '../dist/pod-exec.js';
@@ -114,8 +115,11 @@ void t.test(
   },
 );
 
-void t.test('execInPod accepts an exit status of 4 MiB, and no more', async (t) => {
-  const withStatus = (bytes: number) => exec(t, reply(`\x03${'{"status":"Success"}'.padEnd(bytes)}`));
-  t.equal(await withStatus(4 << 20), 0);
-  await t.rejects(withStatus((4 << 20) + 1), { message: /too large/ });
-});
+void t.test(
+  'execInPod accepts an exit status of 4 MiB, and no more',
+  withMemoryCap(async (t) => {
+    const withStatus = (bytes: number) => exec(t, reply(`\x03${'{"status":"Success"}'.padEnd(bytes)}`));
+    t.equal(await withStatus(4 << 20), 0);
+    await t.rejects(withStatus((4 << 20) + 1), { message: /too large/ });
+  }),
+);

@@ -1,5 +1,6 @@
 /** Tests the shared helpers that limit how much is read from another program, and how long it may stall. */
 import { Readable } from 'node:stream';
+import { withMemoryCap } from './support/boundaries.ts';
 import t from 'tap';
 import {
   ByteCollector,
@@ -60,19 +61,25 @@ t.test('the line splitter joins lines across chunks and returns an overlong line
   }
 });
 
-t.test('readLogLines yields fragments of a log that never contains a newline', async (t) => {
-  const endless: Readable = new Readable({ read: () => void endless.push(Buffer.alloc(64 << 10, 'x')) });
-  const lines = readLogLines(endless);
-  t.match((await lines.next()).value, { isEnded: false });
-  await lines.return();
-  for (const [length, pieces] of [
-    [1 << 20, 1],
-    [(1 << 20) + 1, 2],
-  ] as const) {
-    const log = Readable.from([Buffer.alloc(length, 'x'), Buffer.from('\n')], { objectMode: false, highWaterMark: 0 });
-    t.equal((await Readable.from(readLogLines(log)).toArray()).length, pieces, `a line of ${length} bytes`);
-  }
-});
+t.test(
+  'readLogLines yields fragments of a log that never contains a newline',
+  withMemoryCap(async (t) => {
+    const endless: Readable = new Readable({ read: () => void endless.push(Buffer.alloc(64 << 10, 'x')) });
+    const lines = readLogLines(endless);
+    t.match((await lines.next()).value, { isEnded: false });
+    await lines.return();
+    for (const [length, pieces] of [
+      [1 << 20, 1],
+      [(1 << 20) + 1, 2],
+    ] as const) {
+      const log = Readable.from([Buffer.alloc(length, 'x'), Buffer.from('\n')], {
+        objectMode: false,
+        highWaterMark: 0,
+      });
+      t.equal((await Readable.from(readLogLines(log)).toArray()).length, pieces, `a line of ${length} bytes`);
+    }
+  }),
+);
 
 t.test(
   'limitStalls tolerates a slow source but fails with INPUT_STALLED when one item exceeds the timeout',

@@ -1,9 +1,10 @@
 /** Tests the documented limits of an HTTP/2 connection, just below and just above each. */
 import { setImmediate as turn } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
+import { ClientBudget, createManualClock } from '@flotilla/base';
 import { override } from '@flotilla/base/test/support/bench';
 import { exceeded, kibibyte, mebibyte, refuseIf, testBoundaries } from '@flotilla/base/test/support/boundaries';
-import { createRpcServer, etcdserverpb, kvService } from '@flotilla/wire';
+import { type RpcServerOptions, createRpcServer, etcdserverpb, kvService } from '@flotilla/wire';
 import t, { type Test } from 'tap';
 import {
   Flag,
@@ -28,9 +29,9 @@ const streamId = (index: number): number => 2 * index + 1;
 const many = (length: number, make: (index: number) => Buffer): Buffer =>
   Buffer.concat(Array.from({ length }, (_, index) => make(index)));
 
-function open(t: Test, { stalled = false, responseBytes = 0 } = {}) {
+function open(t: Test, { stalled = false, responseBytes = 0 } = {}, options: RpcServerOptions = {}) {
   override(t, performance, 'now', () => nowMs);
-  const server = createRpcServer('flotilla', {});
+  const server = createRpcServer('flotilla', options);
   const counts = { served: 0 };
   server.add(kvService, { Put: () => (counts.served++, { prev_kv: { value: Buffer.alloc(responseBytes) } }) });
   const connection = connectRaw(server, { stalled });
@@ -126,7 +127,69 @@ for (const [subject, { burst, perSecond, margin, unit, refusal }] of Object.entr
   });
 }
 
+/** Sends this many bytes of requests that never become complete, 512 KiB on each stream. */
+async function leaveIncomplete({ deliver }: ReturnType<typeof open>, bytes: number): Promise<void> {
+  const piece = Buffer.alloc(16 * kibibyte);
+  const beginning = Buffer.concat([Buffer.of(0), words(mebibyte), piece]).subarray(0, piece.length);
+  for (let index = 0; index < bytes / (512 * kibibyte); index++)
+    await deliver(
+      headers(streamId(index)),
+      many(32, (part) => data(streamId(index), part === 0 ? beginning : piece, 0)),
+    );
+}
+
+const compressedBytes = 2_000;
+
+/** Builds a message of `compressedBytes` that expands to `plainBytes`. A file name in the gzip header pads it. */
+function expandingTo(plainBytes: number): Buffer {
+  // The field's tag and length take four bytes.
+  const gzip = gzipSync(etcdserverpb.PutRequest.encode({ value: Buffer.alloc(plainBytes - 4) }).finish());
+  const hasName = 8;
+  const head = gzip.subarray(0, 10).fill(hasName, 3, 4);
+  const name = Buffer.from(`${'x'.repeat(compressedBytes - gzip.length - 1)}\0`);
+  return message(Buffer.concat([head, name, gzip.subarray(10)])).fill(1, 0, 1);
+}
+
 testBoundaries(t, {
+  'the expansion of data that is not counted': {
+    limit: 20,
+    async attempt(ratio, t) {
+      const exceedingBy = (bytes: number): Buffer => expandingTo(20 * compressedBytes + bytes);
+      // The first 48 messages leave 1 KiB of the allowance, and the last one finds out whether anything is left.
+      const messages = [
+        ...Array<Buffer>(47).fill(exceedingBy(mebibyte)),
+        exceedingBy(mebibyte - kibibyte),
+        ...Array<Buffer>(2).fill(expandingTo(ratio * compressedBytes)),
+      ];
+      const fields = { ...putFields, 'grpc-encoding': 'gzip' };
+      await open(t).deliver(
+        ...messages.flatMap((one, index) => [headers(streamId(index), fields), data(streamId(index), one)]),
+      );
+    },
+    refusal: /^14 grpc: too many highly compressed messages/u,
+  },
+  'the bytes that a stream buffers before its writer waits': {
+    limit: 256 * kibibyte,
+    async attempt(bytes, t) {
+      let isTaken = false;
+      const onRequest: RpcServerOptions['onRequest'] = (_request, response) =>
+        void response.write(Buffer.alloc(bytes), () => (isTaken = true));
+      const get = { ':method': 'GET', ':scheme': 'http', ':path': '/', ':authority': 'test' };
+      const closedWindow = settings({ 4: 0 });
+      await open(t, {}, { onRequest }).deliver(closedWindow, headers(1, get, Flag.END_HEADERS | Flag.END_STREAM));
+      refuseIf(!isTaken);
+    },
+    refusal: exceeded,
+  },
+  'the bytes of incomplete requests under a budget of 4 MiB': {
+    limit: 8 * mebibyte,
+    margin: 512 * kibibyte,
+    attempt(bytes, t) {
+      const budget = new ClientBudget({ maxBytes: 4 * mebibyte, clock: createManualClock() });
+      return leaveIncomplete(open(t, {}, { budget }), bytes);
+    },
+    refusal: /^reset 7$/u,
+  },
   'concurrent streams': {
     limit: 100_000,
     attempt: (count, t) => open(t).deliver(many(count, (index) => headers(streamId(index)))),
@@ -145,16 +208,7 @@ testBoundaries(t, {
   'the bytes of buffered requests': {
     limit: 64 * mebibyte,
     margin: 512 * kibibyte,
-    async attempt(bytes, t) {
-      const { deliver } = open(t);
-      const piece = Buffer.alloc(16 * kibibyte);
-      const beginning = Buffer.concat([Buffer.of(0), words(mebibyte), piece]).subarray(0, piece.length);
-      for (let index = 0; index < bytes / (512 * kibibyte); index++)
-        await deliver(
-          headers(streamId(index)),
-          many(32, (part) => data(streamId(index), part === 0 ? beginning : piece, 0)),
-        );
-    },
+    attempt: (bytes, t) => leaveIncomplete(open(t), bytes),
     // Clients retry a refused stream.
     refusal: /^reset 7$/u,
   },

@@ -9,6 +9,7 @@ import { type RequestListener, createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
+import { withMemoryCap } from '@flotilla/base/test/support/boundaries';
 import t, { type Test } from 'tap';
 import { type Clock, readBytes, systemClock } from '@flotilla/base';
 import { retainedBytes } from '@flotilla/base/test/support/retained-bytes';
@@ -38,7 +39,7 @@ function writeForever(stream: Writable | null, text: string): void {
 
 t.test(
   'an image pull fails if a registry sends an endless manifest, an endless token or endless 1xx responses',
-  async (t) => {
+  withMemoryCap(async (t) => {
     const pull = openLibrary(t);
     await t.rejects(
       pull(
@@ -57,7 +58,7 @@ t.test(
     await t.rejects(pull(tokens), { message: /too large/ });
     const hints = await serve(t, ({ socket }) => writeForever(socket, 'HTTP/1.1 103 Early Hints\r\n\r\n'));
     await t.rejects(pull(hints), { message: /too many 1xx/ });
-  },
+  }),
 );
 
 /** Serves an image without layers, whose documents are padded to the given sizes. */
@@ -75,14 +76,17 @@ function serveImage(t: Test, sizes: Partial<Record<'manifest' | 'config' | 'toke
   });
 }
 
-t.test("a registry's documents are accepted up to their limits, and refused one byte above", async (t) => {
-  const limits = { manifest: 4 << 20, config: 4 << 20, token: 256 << 10, surplus: 0 };
-  for (const [document, limit] of Object.entries(limits)) {
-    await t.resolves(openLibrary(t)(await serveImage(t, { [document]: limit })), document);
-    const above = openLibrary(t)(await serveImage(t, { [document]: limit + 1 }));
-    await t.rejects(above, { message: /too large|larger than|more than|longer than/ }, document);
-  }
-});
+t.test(
+  "a registry's documents are accepted up to their limits, and refused one byte above",
+  withMemoryCap(async (t) => {
+    const limits = { manifest: 4 << 20, config: 4 << 20, token: 256 << 10, surplus: 0 };
+    for (const [document, limit] of Object.entries(limits)) {
+      await t.resolves(openLibrary(t)(await serveImage(t, { [document]: limit })), document);
+      const above = openLibrary(t)(await serveImage(t, { [document]: limit + 1 }));
+      await t.rejects(above, { message: /too large|larger than|more than|longer than/ }, document);
+    }
+  }),
+);
 
 t.test('an image pull rejects an oversized config before fetching it', async (t) => {
   const config = {
@@ -138,21 +142,24 @@ function writeZstdRuns(
   return path;
 }
 
-t.test('a zstd layer is decompressed no faster than it is read, and with a bounded window', async (t) => {
-  const small = await readBytes(readArchive(writeZstdRuns(t, { blocks: 40, windowLog: 20 })), 8 << 20);
-  t.ok(small.equals(Buffer.alloc(40 << 17, 'a')), 'an ordinary layer is whole');
+t.test(
+  'a zstd layer is decompressed no faster than it is read, and with a bounded window',
+  withMemoryCap(async (t) => {
+    const small = await readBytes(readArchive(writeZstdRuns(t, { blocks: 40, windowLog: 20 })), 8 << 20);
+    t.ok(small.equals(Buffer.alloc(40 << 17, 'a')), 'an ordinary layer is whole');
 
-  const before = retainedBytes();
-  const bomb = readArchive(writeZstdRuns(t, { blocks: 4096, windowLog: 17 }))[Symbol.asyncIterator]();
-  await bomb.next();
-  const grown = retainedBytes() - before;
-  t.ok(grown < 32 << 20, `${grown} bytes for the beginning of 512 MiB`);
-  await bomb.return?.();
+    const before = retainedBytes();
+    const bomb = readArchive(writeZstdRuns(t, { blocks: 4096, windowLog: 17 }))[Symbol.asyncIterator]();
+    await bomb.next();
+    const grown = retainedBytes() - before;
+    t.ok(grown < 32 << 20, `${grown} bytes for the beginning of 512 MiB`);
+    await bomb.return?.();
 
-  t.equal((await readBytes(readArchive(writeZstdRuns(t, { blocks: 2, windowLog: 27 })), 8 << 20)).length, 2 << 17);
-  const greedy = readArchive(writeZstdRuns(t, { blocks: 2, windowLog: 28 }));
-  await t.rejects(readBytes(greedy, 8 << 20), { message: /window of over 128 MiB/ });
-});
+    t.equal((await readBytes(readArchive(writeZstdRuns(t, { blocks: 2, windowLog: 27 })), 8 << 20)).length, 2 << 17);
+    const greedy = readArchive(writeZstdRuns(t, { blocks: 2, windowLog: 28 }));
+    await t.rejects(readBytes(greedy, 8 << 20), { message: /window of over 128 MiB/ });
+  }),
+);
 
 t.test('a zstd layer is read to the end of its last frame, and a damaged one is refused', async (t) => {
   const path = writeZstdRuns(t, { blocks: 1, windowLog: 17 });

@@ -4,8 +4,10 @@
  */
 import { generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { revokedKeyName, revokedNodeKeys } from '@flotilla/api';
-import { publicKeyHash } from '@flotilla/base';
+import { createManualClock, publicKeyHash, sleep } from '@flotilla/base';
+import { testBoundaries } from '@flotilla/base/test/support/boundaries';
 import t from 'tap';
+import { trackRevocations } from '../../dist/cache/revocations.js';
 import { SharedMarks } from '../../dist/processes/shared-marks.js';
 import { type Response, restClient, startCluster } from '../support/cluster.ts';
 import { cuttable } from '../support/cut.ts';
@@ -126,3 +128,39 @@ for (const [name, grant] of Object.entries(cases)) {
     link.mend();
   });
 }
+
+t.test('a process that stays behind a revocation answers with a timeout that clients retry', async (t) => {
+  const use = await grantRole('cyd');
+  t.equal((await use()).code, 200);
+  link.hold();
+  await admin.remove(`${rbac}/rolebindings/cyd`);
+  t.match(await use(), { code: 500, headers: { 'retry-after': '1' }, json: { reason: 'ServerTimeout' } });
+  link.mend();
+});
+
+testBoundaries(t, {
+  'the milliseconds that a request waits for a revocation': {
+    limit: 2_999,
+    async attempt(lagMs) {
+      const clock = createManualClock();
+      const storeWatch = {
+        revision: 1,
+        async reached(revision: number, signal: AbortSignal) {
+          await sleep(clock, lagMs + 0.5, signal);
+          if (!signal.aborted) storeWatch.revision = revision;
+          return !signal.aborted;
+        },
+      };
+      const marks = { read: () => 2, raise: () => undefined };
+      const revocations = trackRevocations({ marks, storeWatch, caches: {} as never });
+      // The wait takes no clock. It starts its timer synchronously, so no other timer is diverted.
+      const { setTimeout } = globalThis;
+      const divert = (callback: () => void, ms: number) => (clock.after(ms, callback), { unref: () => undefined });
+      Object.assign(globalThis, { setTimeout: divert });
+      const waiting = revocations.pending('roles', new AbortController().signal);
+      Object.assign(globalThis, { setTimeout });
+      await Promise.all([waiting, clock.advance(lagMs + 1)]);
+    },
+    refusal: /could not be completed at this time/u,
+  },
+});

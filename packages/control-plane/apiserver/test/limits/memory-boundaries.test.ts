@@ -108,6 +108,14 @@ testBoundaries(t, {
     },
     refusal: busy,
   },
+  "one user's incomplete gRPC calls in one of four processes": {
+    limit: 100,
+    attempt(count) {
+      const pending = createPendingCalls(() => 4);
+      for (let index = 0; index < count; index++) pending.add(userNamed('a'));
+    },
+    refusal: busy,
+  },
   'the bytes of protobuf that are kept for the next reader': {
     limit: 32 * mebibyte,
     margin: kibibyte,

@@ -1,15 +1,30 @@
 /** Tests the documented limits on a request to the API server, just below and just above each. */
 import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
+import { type AddressInfo, type Socket, connect, createServer } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { badRequest, configMaps as kind, decodeProtobuf, invalidObject, requiredField } from '@flotilla/api';
 import { exceeded, kibibyte, mebibyte, refuseIf, testBoundaries } from '@flotilla/base/test/support/boundaries';
+import {
+  Flag,
+  type Frame,
+  FrameType,
+  framesToAnswer,
+  headers,
+  preface,
+  readFrames,
+  settings,
+} from '@flotilla/wire/test/support/raw-client';
 import t from 'tap';
+import { SharedMarks } from '../../dist/processes/shared-marks.js';
 import { type RequestOptions, startCluster } from '../support/cluster.ts';
 import { grpcClient } from '../support/grpc.ts';
 import { configMap, configMaps, pod, pods } from '../support/objects.ts';
 
 const cluster = await startCluster();
+const oneOfFour = await cluster.another({
+  processes: { size: () => 4, metrics: async () => [], marks: new SharedMarks() },
+});
 const [client, grpc] = [cluster.client(), grpcClient(cluster, cluster.admin)];
 t.teardown(() => {
   grpc.close();
@@ -220,4 +235,55 @@ t.test('an HTTP/2 connection may have 100,000 streams, or 1,000 without a client
     t.match(await once(session, 'remoteSettings'), [{ maxConcurrentStreams: streams, maxHeaderListSize: 65_536 }]);
     session.destroy();
   }
+});
+
+/** Opens streams whatever the server has advertised, and throws if the last one is reset. A closed window keeps them open. */
+async function openStreams(count: number): Promise<void> {
+  const port = Number(cluster.server.address.split(':')[1]);
+  const socket = connectTls({ ...tls, host: '127.0.0.1', port, ALPNProtocols: ['h2'] });
+  const get = { ':method': 'GET', ':scheme': 'https', ':path': '/livez/ping', ':authority': 'localhost' };
+  const requests = many(count, (index) => headers(2 * index + 1, get, Flag.END_HEADERS | Flag.END_STREAM));
+  socket.write(Buffer.concat([preface, settings({ 4: 0 }), ...requests]));
+  const frames: Frame[] = [];
+  let unread: Buffer = Buffer.alloc(0);
+  for await (const chunk of socket as AsyncIterable<Buffer>) {
+    unread = readFrames(Buffer.concat([unread, chunk]), frames);
+    const answer = frames.find(({ streamId }) => streamId === 2 * count - 1);
+    if (answer?.type === FrameType.HEADERS) return;
+    if (answer) throw new Error(`reset ${framesToAnswer([answer]).reset}`);
+  }
+  throw new Error('closed');
+}
+
+/** Hands a pod's connections to one process, as the API load balancer does, and refuses if the last one is closed. */
+async function connectAsPod(count: number): Promise<void> {
+  const balancer = createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1');
+  await once(balancer, 'listening');
+  const accepted: Socket[] = [];
+  for (let index = 0; index < count; index++) {
+    connect((balancer.address() as AddressInfo).port, '127.0.0.1')
+      .on('error', () => undefined)
+      .resume();
+    const [socket] = (await once(balancer, 'connection')) as [Socket];
+    oneOfFour.accept(socket, { maxPerClient: 40 });
+    accepted.push(socket);
+  }
+  const open = accepted.filter((socket) => !socket.destroyed);
+  await Promise.all(open.map((socket) => once(socket.destroy(), 'close')));
+  balancer.close();
+  refuseIf(open.length < count);
+}
+
+testBoundaries(t, {
+  'the streams of a connection without a client certificate': {
+    limit: 1_000,
+    attempt: openStreams,
+    // Clients retry a refused stream.
+    refusal: /^reset 7$/u,
+  },
+  "the connections that one of four processes takes of a pod's 40": {
+    limit: 10,
+    attempt: connectAsPod,
+    refusal: exceeded,
+  },
 });

@@ -24,9 +24,9 @@ const timeoutMs = 240_000;
 
 export function testBoundaries(t: Test, boundaries: Readonly<Record<string, Boundary>>): void {
   for (const [subject, boundary] of Object.entries(boundaries)) {
-    const { limit, margin = 0, refusal, maxMebibytes = 256, isExpensive = false } = boundary;
+    const { limit, margin = 0, refusal, maxMebibytes, isExpensive = false } = boundary;
     const options = { timeout: timeoutMs, ...fullSizeOnlyUnless(!isExpensive) };
-    void t.test(`the limit on ${subject} is ${limit}`, options, async (t) => {
+    const tryBothSides = async (t: Test): Promise<void> => {
       const outcomeOf = async (amount: number): Promise<string> => {
         try {
           await boundary.attempt(amount, t);
@@ -35,13 +35,21 @@ export function testBoundaries(t: Test, boundaries: Readonly<Record<string, Boun
           return errorMessageOf(error).slice(0, 1_000);
         }
       };
-      const readGrowth = watchPeakMemory();
       t.equal(await outcomeOf(limit - margin), 'accepted', 'just below');
       t.match(await outcomeOf(limit + Math.max(1, margin)), refusal, 'just above');
-      const grown = Math.round(readGrowth() / mebibyte);
-      t.ok(grown <= maxMebibytes, `memory grew by ${grown} of at most ${maxMebibytes} MiB`);
-    });
+    };
+    void t.test(`the limit on ${subject} is ${limit}`, options, withMemoryCap(tryBothSides, maxMebibytes));
   }
+}
+
+/** Wraps a test's body, which then fails if it adds more than `maxMebibytes` to the process's resident memory. */
+export function withMemoryCap(body: (t: Test) => Promise<void>, maxMebibytes = 256): (t: Test) => Promise<void> {
+  return async (t) => {
+    const readGrowth = watchPeakMemory();
+    await body(t);
+    const grown = Math.round(readGrowth() / mebibyte);
+    t.ok(grown <= maxMebibytes, `memory grew by ${grown} of at most ${maxMebibytes} MiB`);
+  };
 }
 
 /** Turns an observation into a refusal whose message matches `exceeded`. */

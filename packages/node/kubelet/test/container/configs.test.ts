@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import type { Container, EnvVar, Service, Volume } from '@flotilla/api';
 import { until } from '@flotilla/base/test/support/until';
 import type { Image } from '@flotilla/cri';
+import { withMemoryCap } from '@flotilla/base/test/support/boundaries';
 import t from 'tap';
 import { variableFromFile } from '../../dist/container/config/env-file.js';
 import { containerEnvironment } from '../../dist/container/config/environment.js';
@@ -643,24 +644,28 @@ t.test('each pod with its own users keeps a range of IDs that no other pod has',
   t.ok(Math.abs(claim('b') - first) >= 65_536);
 });
 
-t.test('a termination message is the end of the file, or of the log after a failure', (t) => {
-  const f = new Fixture(t);
-  const entry = (text: string) => `2026-01-01T00:00:00.000000000Z stdout ${text}\n`;
-  type Exit = Partial<ContainerView> & { file?: string; log?: string; policy?: string };
-  const messageOf = ({ file = '', log = entry('P a') + entry('F b'), policy, ...more }: Exit) => {
-    f.write('web-uid/containers/main/0', file);
-    const pod = podWith({ main: { terminationMessagePolicy: policy ?? 'FallbackToLogsOnError' } });
-    return withTerminationMessage(f.path(), pod, exited('main', 1, { logPath: f.write('log', log), ...more })).message;
-  };
-  return checkCases(t, messageOf, [
-    [{}, 'ab\n'],
-    [{ exitCode: 0 }, ''],
-    [{ policy: 'File' }, ''],
-    [{ file: 'bye', message: 'OOM' }, 'OOM: bye'],
-    [{ file: 'of an earlier attempt', attempt: 1 }, 'ab\n'],
-    [{ state: 'CONTAINER_RUNNING' }, ''],
-    [{ file: `start${'x'.repeat(4096)}` }, 'x'.repeat(4096)],
-    [{ log: entry('F x').repeat(100) }, 'x\n'.repeat(80)],
-    [{ log: entry(`F ${'x'.repeat(3000)}`) }, `${'x'.repeat(2047)}\n`],
-  ]);
-});
+t.test(
+  'a termination message is the end of the file, or of the log after a failure',
+  withMemoryCap(async (t) => {
+    const f = new Fixture(t);
+    const entry = (text: string) => `2026-01-01T00:00:00.000000000Z stdout ${text}\n`;
+    type Exit = Partial<ContainerView> & { file?: string; log?: string; policy?: string };
+    const messageOf = ({ file = '', log = entry('P a') + entry('F b'), policy, ...more }: Exit) => {
+      f.write('web-uid/containers/main/0', file);
+      const pod = podWith({ main: { terminationMessagePolicy: policy ?? 'FallbackToLogsOnError' } });
+      return withTerminationMessage(f.path(), pod, exited('main', 1, { logPath: f.write('log', log), ...more }))
+        .message;
+    };
+    return checkCases(t, messageOf, [
+      [{}, 'ab\n'],
+      [{ exitCode: 0 }, ''],
+      [{ policy: 'File' }, ''],
+      [{ file: 'bye', message: 'OOM' }, 'OOM: bye'],
+      [{ file: 'of an earlier attempt', attempt: 1 }, 'ab\n'],
+      [{ state: 'CONTAINER_RUNNING' }, ''],
+      [{ file: `start${'x'.repeat(4096)}` }, 'x'.repeat(4096)],
+      [{ log: entry('F x').repeat(100) }, 'x\n'.repeat(80)],
+      [{ log: entry(`F ${'x'.repeat(3000)}`) }, `${'x'.repeat(2047)}\n`],
+    ]);
+  }),
+);

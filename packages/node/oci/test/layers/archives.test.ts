@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { setImmediate } from 'node:timers/promises';
+import { withMemoryCap } from '@flotilla/base/test/support/boundaries';
 import t, { type Test } from 'tap';
 import { createDirectory, describeFailure } from '@flotilla/base/test/support/bench';
 import { type LayerEntries, type TranslationOptions, resolvePath, translateLayer } from '../../dist/layers/entries.js';
@@ -95,24 +96,27 @@ t.test(
   },
 );
 
-t.test('readTar rejects a damaged archive and oversized extended headers', async (t) => {
-  const half = member({ type: 'g' }, 'x'.repeat(1 << 19));
-  t.equal((await read(half, half, member({}), half, member({}))).length, 2, 'the limit holds for each entry');
-  const cases: readonly (readonly [readonly Buffer[], string])[] = [
-    [[member({ name: 'a' }).subarray(0, 511)], 'a layer is not a tar archive'],
-    [[member({ name: 'a' }).fill('b', 0, 1)], 'a layer is not a tar archive'],
-    [[member({ type: 'S' })], 'a layer has an entry of the unknown type "S"'],
-    [[member({ size: '1' })], 'a layer ends in the middle of a file'],
-    [[half, half, member({ type: 'L' }, 'x')], 'a layer has a tar header of more than 1 MiB'],
-    ...['5 a=b\n', 'a=b\n', '7 a=b\nc'].map(
-      (one) => [[member({ type: 'x' }, one)], 'a layer has an invalid PAX header'] as const,
-    ),
-    ...['11 size=-1\n', '9 size=x\n', '11 path=a\0\n'].map(
-      (one) => [[member({ type: 'x' }, one), member({})], 'a layer has an invalid tar header'] as const,
-    ),
-  ];
-  for (const [chunks, why] of cases) t.equal(await describeFailure(read(...chunks)), unusable(why));
-});
+t.test(
+  'readTar rejects a damaged archive and oversized extended headers',
+  withMemoryCap(async (t) => {
+    const half = member({ type: 'g' }, 'x'.repeat(1 << 19));
+    t.equal((await read(half, half, member({}), half, member({}))).length, 2, 'the limit holds for each entry');
+    const cases: readonly (readonly [readonly Buffer[], string])[] = [
+      [[member({ name: 'a' }).subarray(0, 511)], 'a layer is not a tar archive'],
+      [[member({ name: 'a' }).fill('b', 0, 1)], 'a layer is not a tar archive'],
+      [[member({ type: 'S' })], 'a layer has an entry of the unknown type "S"'],
+      [[member({ size: '1' })], 'a layer ends in the middle of a file'],
+      [[half, half, member({ type: 'L' }, 'x')], 'a layer has a tar header of more than 1 MiB'],
+      ...['5 a=b\n', 'a=b\n', '7 a=b\nc'].map(
+        (one) => [[member({ type: 'x' }, one)], 'a layer has an invalid PAX header'] as const,
+      ),
+      ...['11 size=-1\n', '9 size=x\n', '11 path=a\0\n'].map(
+        (one) => [[member({ type: 'x' }, one), member({})], 'a layer has an invalid tar header'] as const,
+      ),
+    ];
+    for (const [chunks, why] of cases) t.equal(await describeFailure(read(...chunks)), unusable(why));
+  }),
+);
 
 t.test('formatHeader writes the full path, and keeps only the PAX records that describe the file', async (t) => {
   const header = newHeader('0', '', { mode: 0o640, uid: 1, gid: 2, mtime: 3 });

@@ -2,6 +2,7 @@
  * Tests how the containerd runtime converts containerd's responses and errors for the kubelet, using a fake CRI server.
  */
 import { join } from 'node:path';
+import { withMemoryCap } from '@flotilla/base/test/support/boundaries';
 import t, { type Test } from 'tap';
 import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
@@ -172,7 +173,7 @@ t.test('writableLayer reports zero usage for a container that containerd has not
 
 t.test(
   'execSync on containerd truncates each output stream at 64 KiB, while other responses may have 16 MiB',
-  async (t) => {
+  withMemoryCap(async (t) => {
     const { answers, containers } = await open(t);
     answers.ExecSync = () => ({ stdout: Buffer.alloc(100_000), stderr: Buffer.from('oops'), exit_code: 4 });
     const { stdout, stderr, exit_code: code } = await containers.execSync({ ...container, cmd: ['probe'], timeout: 0 });
@@ -182,7 +183,7 @@ t.test(
     t.equal((await containers.version()).version.length, (16 << 20) - 5);
     answers.Version = () => ({ version: 'x'.repeat((16 << 20) - 4) });
     await t.rejects(containers.version(), { message: /larger than max/ });
-  },
+  }),
 );
 
 type Call = (node: NodeRuntime, logs: string) => Promise<unknown> | undefined;

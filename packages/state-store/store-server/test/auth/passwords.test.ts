@@ -1,6 +1,9 @@
 /** Tests the queue in front of the thread that compares passwords. */
+import { withMemoryCap } from '@flotilla/base/test/support/boundaries';
 import t from 'tap';
 import { Passwords } from '../../dist/auth/passwords.js';
+import { connect, planCluster, startAll } from '../support/cluster.ts';
+import { rejection } from '../support/credentials.ts';
 
 const passwords = new Passwords(4);
 // The thread doesn't keep the process alive.
@@ -17,6 +20,33 @@ t.test('400 logins at once are all answered, each with its own verdict', async (
     tried.map((password) => password === 'right'),
   );
 });
+
+t.test(
+  '400 clients that log in over gRPC at once each get their verdict, and none is refused',
+  withMemoryCap(async (t) => {
+    const plan = await planCluster(1, { 'bcrypt-cost': 4 }, { onRamDisk: true });
+    const stores = await startAll(plan);
+    const [admin, ...clients] = Array.from({ length: 401 }, () => connect(plan.endpoints[0] ?? ''));
+    t.teardown(async () => {
+      for (const client of [admin, ...clients]) client?.close();
+      await Promise.all(stores.map((store) => store.close()));
+      await plan.clean();
+    });
+    await admin?.auth.UserAdd({ name: 'root', password: 'right' });
+    await admin?.auth.UserGrantRole({ user: 'root', role: 'root' });
+    await admin?.auth.AuthEnable({});
+    // With every connection open beforehand, the logins arrive together.
+    await Promise.all(clients.map(({ auth }) => rejection(auth.Authenticate({ name: 'nobody' }))));
+    // Equal passwords share a comparison, so only different ones fill the queue.
+    const tried = clients.map((_, index) => (index % 4 === 0 ? 'right' : `wrong ${index}`));
+    const logins = clients.map(({ auth }, index) => auth.Authenticate({ name: 'root', password: tried[index] ?? '' }));
+    const failed = '3 etcdserver: authentication failed, invalid user ID or password';
+    t.strictSame(
+      await Promise.all(logins.map(rejection)),
+      tried.map((password) => (password === 'right' ? 'ok' : failed)),
+    );
+  }),
+);
 
 t.test('8,000 logins may wait, and those beyond the queue get an error that clients retry', async (t) => {
   const outcomes = await Promise.allSettled(Array.from({ length: 8_300 }, () => passwords.fits('right', hash, call)));

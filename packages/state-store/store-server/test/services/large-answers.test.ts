@@ -6,7 +6,7 @@ import t, { type Test } from 'tap';
 import { etcdserverpb, rpcServerKinds, toSafeInteger } from '@flotilla/wire';
 import type { StoreOptionValues } from '@flotilla/store-server';
 import { connect, planCluster, startAll } from '../support/cluster.ts';
-import { exceeded, refuseIf, testBoundaries } from '@flotilla/base/test/support/boundaries';
+import { exceeded, refuseIf, testBoundaries, withMemoryCap } from '@flotilla/base/test/support/boundaries';
 import { createClientBudget } from '../../dist/servers.js';
 import { systemClock } from '@flotilla/base';
 
@@ -131,6 +131,22 @@ t.test('many unread responses stay within the budget, and their calls end so tha
   const { trailers } = await (calls[0] as (typeof calls)[number]).read();
   t.match(trailers, { 'grpc-status': '14', 'grpc-message': /reads too slowly/ });
 });
+
+t.test(
+  'in a full budget, a response of 8 KB is sent, and one of 16 KB waits',
+  withMemoryCap(async (t) => {
+    const { client, budget } = await filled(t, [0, 1]);
+    for (const key of ['/k/a', '/k/b']) await client.kv.Put({ key: b(key), value: Buffer.alloc(8_000) });
+    const account = budget.open({ transferredBytes: () => 0, evict: () => undefined });
+    account.set(budget.maxBytes);
+    const large = client.kv.Range(prefix);
+    // A large response that did not wait would arrive before the last of these.
+    for (let round = 0; round < 5; round++) await client.kv.Range({ key: b('/k/a') });
+    t.equal(await Promise.race([large, Promise.resolve('waiting')]), 'waiting');
+    account.set(0);
+    t.equal((await large).kvs.length, 2);
+  }),
+);
 
 t.test('a large value is not copied before the budget counts it', async (t) => {
   const { stall, budget } = await filled(t, [2, mebibyte]);
