@@ -1,7 +1,8 @@
 /**
  * Implements `flotilla why`, which runs the real scheduler's code to explain how each node scores or rejects one pod.
  */
-import { type Pod, events, pods, assessReadiness } from '@flotilla/api';
+import { type Pod, events, isReady, podSummary, pods } from '@flotilla/api';
+import { explainUnreadyPod } from '@flotilla/api/explanations';
 import { type ApiClient, keyOf } from '@flotilla/api-client';
 import {
   type NodeExplanation,
@@ -58,9 +59,10 @@ function headline(pod: Pod): string {
  * unsupported fields. Returns no lines for other pods.
  */
 function troubleOnNode(pod: Pod): readonly string[] {
-  if ((pod.spec.nodeName ?? '') === '') return [];
-  const readiness = assessReadiness({ ...pod, kind: pods.kind });
-  return readiness.state === 'ready' ? [] : ['', `The pod is not ready: ${readiness.why}`];
+  if (!pod.spec.nodeName || isReady(pod) || pod.status?.phase === 'Succeeded') return [];
+  // The Warning Events follow in full.
+  const why = explainUnreadyPod(pod, { findWarning: () => undefined });
+  return ['', `The pod is not ready: ${podSummary(pod).status || 'Pending'}${why ? `: ${why}` : ''}`];
 }
 
 /**

@@ -276,6 +276,16 @@ void t.test("flotilla why shows each node's score for a pod, or the reason why t
     await output('why web'),
     /\nsmall +NodeResourcesFit +Insufficient cpu \(short by 500m cpu\)\n[^]*\nThe pod is not ready: .+\n\nWarnings:\n {2}BackOff: newer\n {2}FailedMount: mount\n$/,
   );
+  const crashed = {
+    name: 'main',
+    state: { waiting: { reason: 'CrashLoopBackOff', message: 'back-off 10s' } },
+    lastState: { terminated: { exitCode: 137, reason: 'OOMKilled' } },
+  };
+  await put(pod('crashing', { spec: { nodeName: 'big' }, status: { phase: 'Running', containerStatuses: [crashed] } }));
+  t.match(
+    await output('why crashing'),
+    '\nThe pod is not ready: CrashLoopBackOff: container main last exited with code 137, OOMKilled\n',
+  );
   const [explanation, warnings] = (await output('why pod/huge')).split('\nWarnings:\n');
   t.equal(warnings, '  Other: early\n');
   const [headline, gap, heading, ...refusals] = rows(explanation);

@@ -303,7 +303,8 @@ export {
   requestedExternalIps,
 } from './service/external-ips.ts';
 export { internalAddressOf, probeAddressIn } from './service/node-addresses.ts';
-export { namedPort, portEndpoints } from './service/port-endpoints.ts';
+export { namedPort } from './service/named-ports.ts';
+export { portEndpoints } from './service/port-endpoints.ts';
 export type { PortEndpoint } from './service/port-endpoints.ts';
 export {
   type AddressSettings,

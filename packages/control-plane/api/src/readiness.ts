@@ -4,27 +4,23 @@
  */
 import { type JsonObject, isRecord, recordsInList, stringOrEmpty } from '@flotilla/base';
 import { isReady } from './conditions.ts';
+import { type Readiness, type Replicated, judgeRollout, outdated, waiting } from './explain/rollouts.ts';
 
-export type Readiness =
-  | { readonly state: 'ready' }
-  | { readonly state: 'waiting'; readonly why: string }
-  /** The object will never be ready. */
-  | { readonly state: 'failed'; readonly why: string };
+export type { Readiness };
 
 const ready: Readiness = { state: 'ready' };
-const waiting = (why: string): Readiness => ({ state: 'waiting', why });
-const outdated = waiting('its controller has not seen the last change');
+const rollout = (object: object): Readiness => judgeRollout(object as Replicated);
 
 /**
  * The readiness rule of each kind, by kind name. An object of any other kind is ready if its `Ready` or `Available`
  * condition is true, or if it has neither condition.
  */
 const rules: Readonly<Record<string, (object: JsonObject) => Readiness>> = {
-  Deployment: (object) => replicas(object, { updated: 'updatedReplicas', available: 'availableReplicas' }),
-  StatefulSet: (object) => replicas(object, { updated: 'updatedReplicas', available: 'readyReplicas' }),
-  ReplicaSet: (object) => replicas(object, { available: 'availableReplicas' }),
-  ReplicationController: (object) => replicas(object, { available: 'availableReplicas' }),
-  DaemonSet: daemonSet,
+  Deployment: rollout,
+  StatefulSet: rollout,
+  ReplicaSet: rollout,
+  ReplicationController: rollout,
+  DaemonSet: rollout,
   Job: job,
   Pod: pod,
   Node: (object) => condition(object, 'Ready'),
@@ -53,36 +49,6 @@ function isOutdated({ observedGeneration }: JsonObject, object: JsonObject): boo
   return (
     typeof observedGeneration === 'number' && observedGeneration < numberOf(part(object, 'metadata')['generation'])
   );
-}
-
-interface ReplicaFields {
-  /** The name of the status field that counts the pods created from the latest template. */
-  readonly updated?: string;
-  readonly available: string;
-}
-
-function replicas(object: JsonObject, fields: ReplicaFields): Readiness {
-  const status = part(object, 'status');
-  const wanted = numberOf(part(object, 'spec')['replicas'] ?? 1);
-  // Without `observedGeneration`, no controller has seen the object yet.
-  if (status['observedGeneration'] === undefined) return waiting('no controller has seen it yet');
-  const stalled = conditionOf(object, 'Progressing');
-  if (stalled?.['status'] === 'False') return { state: 'failed', why: stringOrEmpty(stalled['message']) };
-  if (fields.updated !== undefined && numberOf(status[fields.updated]) < wanted) {
-    return waiting(`${numberOf(status[fields.updated])} of ${wanted} replicas are updated`);
-  }
-  const available = numberOf(status[fields.available]);
-  if (available < wanted) return waiting(`${available} of ${wanted} replicas are available`);
-  const surplus = numberOf(status['replicas']) - wanted;
-  return surplus > 0 ? waiting(`${surplus} old replicas have not ended`) : ready;
-}
-
-function daemonSet(object: JsonObject): Readiness {
-  const status = part(object, 'status');
-  if (status['observedGeneration'] === undefined) return waiting('no controller has seen it yet');
-  const wanted = numberOf(status['desiredNumberScheduled']);
-  const available = Math.min(numberOf(status['numberAvailable']), numberOf(status['updatedNumberScheduled']));
-  return available < wanted ? waiting(`it is available on ${available} of ${wanted} nodes`) : ready;
 }
 
 function job(object: JsonObject): Readiness {

@@ -23,6 +23,7 @@ import {
   statefulSets,
   validatingWebhookConfigurations,
 } from '@flotilla/api';
+import { countReplicas } from '@flotilla/api/explanations';
 import { ApiError, isNamespaceTerminating, keyOf, nameKey } from '@flotilla/api-client';
 import { counted, findingAbout, mergeReports } from './checks.ts';
 import { type Visit, takeFairly } from './inventory.ts';
@@ -66,9 +67,7 @@ export async function checkAdmission(visit: Visit): Promise<StatusReport> {
   return mergeReports([{ findings, skipped }, ...reports]);
 }
 
-function hasReadyPods({ status }: Workload): boolean {
-  return status !== undefined && (('numberReady' in status ? status.numberReady : status.readyReplicas) ?? 0) > 0;
-}
+const hasReadyPods = (workload: Workload): boolean => countReplicas(workload).ready > 0;
 
 async function tryPod(workload: Workload | undefined, visit: Visit): Promise<StatusReport> {
   const { api, signal } = visit;

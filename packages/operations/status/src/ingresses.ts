@@ -22,7 +22,7 @@ import {
   ownIngresses,
   services,
 } from '@flotilla/api';
-import type { FindWarning } from '@flotilla/api/explanations';
+import { type FindWarning, hasSelector, resolveBackend } from '@flotilla/api/explanations';
 import { keyOf } from '@flotilla/api-client';
 import { isOwnAddress } from '@flotilla/base';
 import { counted, findingAbout, mergeReports } from './checks.ts';
@@ -30,7 +30,7 @@ import { type EntryPoint, fetchCertificate, foreignAnswer, judgeCertificate, sen
 import { type Visit, hasSettled, takeFairly } from './inventory.ts';
 import { findLastingFailure, noAnswer } from './port-probes.ts';
 import { isExcludedFromBalancers } from './service-paths.ts';
-import { describePolicies, findIsolatingPolicies, hasSelector, readNeighborhoods } from './services.ts';
+import { describePolicies, findIsolatingPolicies, readNeighborhoods } from './services.ts';
 
 interface Route {
   readonly isRegex?: boolean;
@@ -210,18 +210,10 @@ async function tryRoute(
 ): Promise<Finding | 'skipped' | undefined> {
   const failing = (why: string, remedy?: string): Finding =>
     findingAbout(ingress, 'ingress-failing', `fails for ${host}${path.replace(unusedName, '')}: ${why}`, remedy);
-  if (!backend.service) return failing('its backend is not a Service');
-  const { name, port = {} } = backend.service;
-  const service = (await visit.list(services)).find(
-    ({ metadata }) => metadata.name === name && metadata.namespace === ingress.metadata.namespace,
-  );
-  if (!service) return failing(`its Service ${name} does not exist`, 'create the Service, or correct the Ingress');
-  const isExternal = service.spec.type === 'ExternalName';
-  if (
-    !isExternal &&
-    !service.spec.ports?.some((one) => (port.name ? one.name === port.name : one.port === port.number))
-  )
-    return failing(`its Service ${name} has no port ${port.name || port.number}`, 'correct the port in the Ingress');
+  const near = (await visit.list(services)).filter(({ metadata }) => metadata.namespace === ingress.metadata.namespace);
+  const resolved = resolveBackend(backend.service, near);
+  if (resolved.type !== 'found') return failing(resolved.why, resolved.remedy);
+  const { service } = resolved;
   const reason = await findLastingFailure(async (signal) => {
     const result = await sendProbe(entrance, { host: host.replace('*', unusedName), path, isRegex }, signal);
     // Without ready pods, the Service is scaled to zero, or the checks of Services and workloads name the cause.
@@ -231,7 +223,7 @@ async function tryRoute(
   if (reason === undefined) return undefined;
   const warning = (await visit.readWarnings())(ingress, /BackendRefused|Conflict/);
   // A laptop that is offline reaches no external backend.
-  if (isExternal && visit.clusterType === 'local' && warning === undefined) return 'skipped';
+  if (service.spec.type === 'ExternalName' && visit.clusterType === 'local' && warning === undefined) return 'skipped';
   return failing(warning ?? (await explainProbe(reason, service, visit)));
 }
 

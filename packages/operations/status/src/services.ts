@@ -27,7 +27,14 @@ import {
   services,
   statefulSets,
 } from '@flotilla/api';
-import type { FindWarning } from '@flotilla/api/explanations';
+import {
+  type FindWarning,
+  findServiceProblem,
+  hasSelector,
+  isBackendPort,
+  isServing,
+  selectPods,
+} from '@flotilla/api/explanations';
 import { keyOf, unlessNotFound } from '@flotilla/api-client';
 import { timeoutSignal } from '@flotilla/base';
 import { counted, describeCrossing, findingAbout, mergeReports } from './checks.ts';
@@ -105,7 +112,7 @@ export async function checkServices(visit: Visit): Promise<StatusReport> {
   for (const service of taken) {
     const near = neighborhoodOf(service);
     plans.push(planService(service, near, cluster));
-    const pod = near.policies.length > 0 && selectPods(service, near).find(isServing);
+    const pod = near.policies.length > 0 && selectPods(service, near.pods).find(isServing);
     if (pod) notes.push(...policyPortNotes(service, pod, findIsolatingPolicies(service, near)));
     // Matching selectors takes long in a large cluster, and the checks may be running in an API server.
     if (plans.length % 20 === 0) await setImmediate();
@@ -134,7 +141,6 @@ export async function checkServices(visit: Visit): Promise<StatusReport> {
   ]);
 }
 
-const isServing = (pod: Pod): boolean => isReady(pod) && !isTerminating(pod);
 const isPublished = ({ spec }: Service): boolean => spec.type === 'LoadBalancer' || spec.type === 'NodePort';
 
 export async function readNeighborhoods({ list }: Visit): Promise<(object: KubeObject) => Neighborhood> {
@@ -170,17 +176,9 @@ export async function readNeighborhoods({ list }: Visit): Promise<(object: KubeO
   });
 }
 
-export const hasSelector = ({ spec }: Service): boolean =>
-  spec.type !== 'ExternalName' && Object.keys(spec.selector ?? {}).length > 0;
-
-function selectPods(service: Service, near: Neighborhood): readonly Pod[] {
-  const selector = requirementsOfMap(service.spec.selector);
-  return hasSelector(service) ? near.pods.filter(({ metadata }) => matchesLabels(selector, metadata.labels)) : [];
-}
-
 /** Returns the NetworkPolicies that restrict who may connect to a Service's pods. */
 export function findIsolatingPolicies(service: Service, near: Neighborhood): readonly NetworkPolicy[] {
-  const pod = selectPods(service, near).find(isServing);
+  const pod = selectPods(service, near.pods).find(isServing);
   return near.policies.filter(
     ({ spec }) =>
       pod &&
@@ -197,7 +195,7 @@ export function planService(service: Service, near: Neighborhood, cluster: Clust
     const why = cluster.findWarning(service, /./);
     if (why === undefined && !hasSettled(service, cluster.nowMs)) return idle;
     // With the policy Local, a Service has addresses only while it has ready pods.
-    if (spec.externalTrafficPolicy !== 'Local' || selectPods(service, near).some(isServing))
+    if (spec.externalTrafficPolicy !== 'Local' || selectPods(service, near.pods).some(isServing))
       return {
         ...idle,
         problem: `has no external address: ${why ?? `no load balancer of the class ${spec.loadBalancerClass ?? 'default'} has assigned one`}`,
@@ -210,23 +208,20 @@ export function planService(service: Service, near: Neighborhood, cluster: Clust
       : idle;
   const exposed = isPublished(service) ? tcpPortsOf(service) : findIngressPorts(service, near);
   const isInternal = exposed.length === 0 && !isPublished(service);
-  const selected = selectPods(service, near);
-  if (selected.length === 0) {
+  const ports = isInternal ? tcpPortsOf(service) : exposed;
+  const problem = findServiceProblem(service, near.pods, ports);
+  if (problem?.type === 'no-pod') {
     // An internal Service may well wait for its pods, unless a workload of its name shows which pods were meant.
     const expectsPods = !isInternal || near.templates.some(({ metadata }) => metadata.name === service.metadata.name);
-    const selector = Object.entries(spec.selector ?? {}).map(([key, value]) => `${key}=${value}`);
-    return expectsPods && !isScaledDown(service, near)
-      ? { ...idle, problem: `has no endpoints: its selector ${selector.join()} matches no pod` }
-      : idle;
+    return expectsPods && !isScaledDown(service, near) ? { ...idle, problem: problem.text } : idle;
   }
-  const ready = selected.filter(
+  const ready = selectPods(service, near.pods).filter(
     (pod) => isServing(pod) && cluster.nodes.some(({ metadata }) => metadata.name === pod.spec.nodeName),
   );
+  // The check of the workloads reports the pods that are not ready.
   if (ready.length === 0) return idle;
-  const ports = isInternal ? tcpPortsOf(service) : exposed;
-  const unnamed = ports.filter((port) => ready.every((pod) => findTargetPort(pod, port) === undefined));
-  if (unnamed[0] && (!isInternal || unnamed.length === ports.length))
-    return { ...idle, problem: `has the targetPort ${unnamed[0].targetPort}, but its pods have no port of that name` };
+  if (problem?.type === 'unknown-port' && (!isInternal || problem.ports.length === ports.length))
+    return { ...idle, problem: problem.text };
   const hasMysql = ports.some((port) => leadsToMysql(port, ready));
   // One open port is enough for an internal Service, and that may be MySQL's.
   if (isInternal)
@@ -252,10 +247,8 @@ function findIngressPorts(service: Service, near: Neighborhood): readonly Servic
       spec.defaultBackend,
       ...(spec.rules ?? []).flatMap(({ http }) => http?.paths ?? []).map(({ backend }) => backend),
     ])
-    .flatMap((backend) => (backend?.service?.name === service.metadata.name ? (backend.service.port ?? []) : []));
-  return tcpPortsOf(service).filter((port) =>
-    used.some(({ name, number }) => (name ? name === port.name : number === port.port)),
-  );
+    .flatMap((backend) => (backend?.service?.name === service.metadata.name ? backend.service : []));
+  return tcpPortsOf(service).filter((port) => used.some((backend) => isBackendPort(port, backend)));
 }
 
 /** True if a workload or a controller would create the Service's pods when they are wanted. */

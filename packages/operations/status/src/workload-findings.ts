@@ -11,14 +11,20 @@ import {
   controllerOf,
   daemonSets,
   deployments,
+  findCondition,
   isFinished,
   isReady,
   isTerminating,
-  podSummary,
   pods,
   statefulSets,
 } from '@flotilla/api';
-import { type FindWarning, type Causes, explainUnreadyPod, isWaitingSilently } from '@flotilla/api/explanations';
+import {
+  type FindWarning,
+  type Causes,
+  countReplicas,
+  describeUnreadyPod,
+  isWaitingSilently,
+} from '@flotilla/api/explanations';
 import { counted } from './checks.ts';
 import { type Visit, groupBy } from './inventory.ts';
 import { isBetweenCrashes, judgePod } from './pod-state.ts';
@@ -92,35 +98,19 @@ async function listWorkloads({ list }: Visit, findWarning: FindWarning): Promise
     list(statefulSets),
     list(daemonSets),
   ]);
-  return [
-    ...allDeployments.map(({ metadata, spec, status }) => ({
-      kind: 'Deployment',
-      metadata,
-      ready: status?.readyReplicas ?? 0,
-      wanted: spec.paused === true && !status?.replicas ? 0 : (spec.replicas ?? 1),
-      failure: status?.conditions?.find((one) => one.type === 'ReplicaFailure' && one.status === 'True')?.message,
-    })),
-    ...allStatefulSets.map(({ metadata, spec, status }) => ({
-      kind: 'StatefulSet',
-      metadata,
-      ready: status?.readyReplicas ?? 0,
-      wanted: spec.replicas ?? 1,
-      failure:
-        (status?.replicas ?? 0) === (status?.readyReplicas ?? 0)
-          ? findWarning({ metadata }, /^FailedCreate$/)
-          : undefined,
-    })),
-    ...allDaemonSets.map(({ metadata, status }) => ({
-      kind: 'DaemonSet',
-      metadata,
-      ready: status?.numberReady ?? 0,
-      wanted: status?.desiredNumberScheduled ?? 0,
-      failure:
-        status?.currentNumberScheduled === status?.numberReady
-          ? findWarning({ metadata }, /^FailedCreate$/)
-          : undefined,
-    })),
-  ];
+  const ofDeployments = allDeployments.map((one): Workload => {
+    const { kind, metadata, spec } = one;
+    const { ready, wanted, total } = countReplicas(one);
+    const condition = findCondition(one, 'ReplicaFailure');
+    const failure = condition?.status === 'True' ? condition.message : undefined;
+    return { kind, metadata, ready, wanted: spec.paused === true && total === 0 ? 0 : wanted, failure };
+  });
+  const ofSets = [...allStatefulSets, ...allDaemonSets].map((one): Workload => {
+    const { ready, wanted, total } = countReplicas(one);
+    const failure = total === ready ? findWarning(one, /^FailedCreate$/) : undefined;
+    return { kind: one.kind, metadata: one.metadata, ready, wanted, failure };
+  });
+  return [...ofDeployments, ...ofSets];
 }
 
 /**
@@ -150,7 +140,7 @@ export function workloadFindings(
     const isOnCourse = ready > 0 || (pod !== undefined && states.get(pod) === 'expected');
     if (wanted === 0 || metadata.deletionTimestamp !== undefined || (isOnCourse && !isRejected && !hasStuckPod))
       return [];
-    const why = isRejected ? failure : pod && describePod(pod, { findWarning, waits });
+    const why = isRejected ? failure : pod && describeUnreadyPod(pod, { findWarning, waits });
     const cause = `${kind} ${namespace}/${name} has ${ready} of ${wanted} pods ready${why === undefined ? '' : `: ${why}`}`;
     const remedy = pod ? podRemedy(pod) : `see \`flotilla get events -n ${shellWord(namespace)}\``;
     return { code: 'workload-down', subject, cause, remedy };
@@ -161,7 +151,7 @@ export function workloadFindings(
   const ofOthers = [...examples]
     .filter(([owner, pod]) => !known.has(owner) && !isTerminating(pod) && isStuck(pod))
     .map(([subject, pod]): Finding => {
-      const cause = `in namespace ${pod.metadata.namespace}, ${describePod(pod, { findWarning, waits })}`;
+      const cause = `in namespace ${pod.metadata.namespace}, ${describeUnreadyPod(pod, { findWarning, waits })}`;
       return { code: 'workload-down', subject, cause, remedy: podRemedy(pod) };
     });
   return [...ofWorkloads, ...ofOthers];
@@ -176,14 +166,6 @@ function ownerSubject({ metadata }: Pod): string {
   return kind === 'ReplicaSet' && name.endsWith(suffix)
     ? `deployment/${metadata.namespace}/${name.slice(0, -suffix.length)}`
     : `${kind.toLowerCase()}/${metadata.namespace}/${name}`;
-}
-
-function describePod(pod: Pod, causes: Causes): string {
-  const { status } = podSummary(pod);
-  const whileRunning = isReady(pod) ? 'crashing repeatedly' : 'not ready';
-  const place = pod.spec.nodeName === undefined ? '' : ` on ${pod.spec.nodeName}`;
-  const why = explainUnreadyPod(pod, causes)?.trim().replace(/\.$/, '');
-  return `pod ${pod.metadata.name} is ${status === 'Running' ? whileRunning : status}${place}${why ? ` (${why})` : ''}`;
 }
 
 function podRemedy({ metadata: { namespace, name }, spec, status }: Pod): string {

@@ -63,9 +63,9 @@ export async function testAnswers(t: Test, dashboard: Dashboard): Promise<void> 
     t.match(await (await fetch(url ?? '')).text(), 'hello from web-');
     await fitsScreens(t, page, 'service');
     const reasons = {
-      typo: /No pod in default matches.*lacks only tier=x/,
-      port: 'port named "htp"',
-      db: 'db is Unschedulable',
+      typo: /app=web,tier=x matches no pod.*lacks only tier=x/,
+      port: 'has the targetPort htp, but its pods have no port of that name',
+      db: /pod db is Pending \(0\/\d+ nodes are available/,
     };
     for (const [name, reason] of Object.entries(reasons)) {
       await open(`Service/default/${name}`);

@@ -1,10 +1,22 @@
 /**
- * Says why a pod does not run, why another object fails, and why a deletion waits. `flotilla status` and the dashboard
- * both use these rules, so this file and its imports also run in a browser.
+ * Says why a pod does not run, why another object fails, and why a deletion waits. The entry point of the rules that
+ * `flotilla status`, `flotilla why` and the dashboard share, so this file and its imports also run in a browser.
  */
 import { findCondition, isReady } from '../conditions.ts';
 import type { ContainerStatus, Event, KubeObject, Node, Pod, Service } from '../object.ts';
+import { podSummary } from '../pod/pod-summary.ts';
 import { portsErrorCondition, servedCondition, serviceUrls } from '../urls.ts';
+
+export {
+  type BackendProblem,
+  findServiceProblem,
+  hasSelector,
+  isBackendPort,
+  isServing,
+  resolveBackend,
+  selectPods,
+} from './backends.ts';
+export { countReplicas, judgeRollout } from './rollouts.ts';
 
 export type Condition = Readonly<
   Partial<Record<'type' | 'status' | 'reason' | 'message' | 'lastTransitionTime', string | undefined>>
@@ -110,6 +122,15 @@ export function explainUnreadyPod(pod: Pod, { findWarning, waits }: Causes): str
       ? findWarning(pod, podWarnings)?.replace(/(probe \w+).*/s, '$1')
       : 'its postStart hook has failed';
   return [ofContainers[0], warning].filter(Boolean).join('; ') || findCondition(pod, 'Ready')?.message;
+}
+
+/** Says in which state and where a pod is that is not ready or keeps crashing, and why. */
+export function describeUnreadyPod(pod: Pod, causes: Causes): string {
+  const status = podSummary(pod).status || 'Pending';
+  const whileRunning = isReady(pod) ? 'crashing repeatedly' : 'not ready';
+  const place = pod.spec.nodeName === undefined ? '' : ` on ${pod.spec.nodeName}`;
+  const why = explainUnreadyPod(pod, causes)?.trim().replace(/\.$/, '');
+  return `pod ${pod.metadata.name} is ${status === 'Running' ? whileRunning : status}${place}${why ? ` (${why})` : ''}`;
 }
 
 /** Returns the conditions that report a problem of a node, apart from its not being Ready. */

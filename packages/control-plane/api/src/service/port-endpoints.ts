@@ -3,7 +3,8 @@
  * determine which endpoints receive traffic.
  */
 import { memoizedWeakly, shortIpv6 } from '@flotilla/base';
-import type { EndpointSlice, Pod, PodSpec, ServicePort } from '../object.ts';
+import type { EndpointSlice, ServicePort } from '../object.ts';
+import { byPortKey, portKey } from './named-ports.ts';
 
 export interface PortEndpoint {
   readonly address: string;
@@ -62,30 +63,5 @@ export function portEndpoints({ slices, port, family }: PortEndpointsInput): rea
   return [...found.values()];
 }
 
-/** Resolves a named port of a container or sidecar, like Kubernetes' `FindPort`. */
-export function namedPort(
-  { spec }: Pod,
-  wanted: { readonly name: string; readonly protocol: string },
-): number | undefined {
-  return portsOfPod(spec).get(portKey(wanted))?.containerPort;
-}
-
-interface NamedPort {
-  readonly name?: string | undefined;
-  readonly protocol?: string | undefined;
-}
-
-const portKey = ({ name = '', protocol = 'TCP' }: NamedPort): string => `${name}/${protocol}`;
-
-/** Indexes ports by name and protocol. If several ports have the same name and protocol, the first one wins. */
-function byPortKey<T extends NamedPort>(ports: readonly T[]): ReadonlyMap<string, T> {
-  return new Map(ports.map((port) => [portKey(port), port] as const).reverse());
-}
-
-// These port indexes are memoized because a slice or pod is searched once for each port of a Service, and the Service,
-// the slice and the pod may each have thousands of ports.
+/** A slice is searched once for each port of a Service, and both may have thousands of ports. */
 const portsOfSlice = memoizedWeakly(({ ports }: EndpointSlice) => byPortKey(ports ?? []));
-const portsOfPod = memoizedWeakly(({ containers, initContainers = [] }: PodSpec) => {
-  const sidecars = initContainers.filter(({ restartPolicy }) => restartPolicy === 'Always');
-  return byPortKey([...containers, ...sidecars].flatMap(({ ports = [] }) => ports.filter(({ name }) => name)));
-});

@@ -1,7 +1,6 @@
 /** Lists the endpoints of a Service, and explains why a Service has no ready endpoints. */
 import type { EndpointSlice, Pod, Service, StringMap } from '@flotilla/api';
-import { assessHealth } from './health.ts';
-import { allContainers } from './pod-spec.ts';
+import { describeUnreadyPod, findServiceProblem } from '@flotilla/api/explanations';
 
 export interface Endpoint {
   readonly address: string;
@@ -41,27 +40,10 @@ export function listServiceEndpoints(
  * Returns a message that explains why the Service has no ready endpoints.
  * @param pods all pods in the Service's namespace
  */
-export function whyNoEndpoints({ metadata, spec }: Service, pods: readonly Pod[]): string {
-  const selector = labelTexts(spec.selector);
-  if (selector.length === 0)
-    return 'The Service has no selector. Add one, or create an EndpointSlice with a ready address.';
-  const missingOn = (pod: Pod): readonly string[] =>
-    selector.filter((label) => !labelTexts(pod.metadata.labels).includes(label));
-  const selected = pods.filter((pod) => missingOn(pod).length === 0);
-  if (!selected[0]) {
-    const close = selector.length > 1 && pods.find((pod) => missingOn(pod).length === 1);
-    const hint = close ? ` Pod ${close.metadata.name} lacks only ${missingOn(close)[0]}.` : '';
-    return `No pod in ${metadata.namespace} matches the selector ${selector.join(',')}.${hint}`;
-  }
-  const declared = selected.flatMap((pod) => allContainers(pod.spec)).flatMap(({ ports }) => ports ?? []);
-  const unknown = spec.ports?.find(
-    ({ targetPort, protocol }) =>
-      typeof targetPort === 'string' &&
-      !declared.some((port) => port.name === targetPort && port.protocol === protocol),
-  );
-  if (unknown)
-    return `No selected pod has a ${unknown.protocol} port named "${unknown.targetPort}", which is the targetPort.`;
-  if (selected.some((pod) => assessHealth(pod).tone === 'good')) return 'Waiting for the EndpointSlice controller.';
-  const { word, why } = assessHealth(selected[0]);
-  return `No selected pod is ready. ${selected[0].metadata.name} is ${word}${why ? `: ${why}` : '.'}`;
+export function whyNoEndpoints(service: Service, pods: readonly Pod[]): string {
+  const problem = findServiceProblem(service, pods);
+  if (!problem) return 'Waiting for the EndpointSlice controller.';
+  const example =
+    problem.type === 'unready' ? `: ${describeUnreadyPod(problem.pod, { findWarning: () => undefined })}` : '';
+  return `The Service ${problem.text}${example}.`;
 }

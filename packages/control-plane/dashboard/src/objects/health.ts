@@ -8,6 +8,7 @@ import {
   type Causes,
   type Inspected,
   conditionsOf,
+  countReplicas,
   describeFailure,
   explainContainer,
   explainDeletion,
@@ -51,10 +52,10 @@ function assessProgress(object: KubeObject): Health {
   if (isKind(object, 'Job')) return jobProgress(object);
   if (isKind(object, 'CronJob'))
     return { tone: 'done', word: object.spec.suspend ? 'Suspended' : (object.spec.schedule ?? '') };
-  if (isKind(object, 'DaemonSet'))
-    return replicaProgress({ ready: object.status?.numberReady, wanted: object.status?.desiredNumberScheduled });
-  if (isKind(object, 'Deployment', 'StatefulSet', 'ReplicaSet'))
-    return replicaProgress({ ready: object.status?.readyReplicas, wanted: object.spec.replicas });
+  if (isKind(object, ...replicatedKinds)) {
+    const { ready, wanted } = countReplicas(object);
+    return { tone: ready >= wanted ? 'good' : 'waiting', word: `${ready}/${wanted} ready` };
+  }
   const main = conditionsOf(object).find(({ type = '' }) => ['Ready', 'Available', 'Established'].includes(type));
   if (main?.status === 'True') return { tone: 'good', word: main.type ?? '' };
   if (main) return { tone: 'waiting', word: `Not ${main.type?.toLowerCase()}`, why: main.message ?? main.reason };
@@ -112,10 +113,6 @@ function jobProgress(job: Job): Health {
   // Without a ready pod, it is starting, or waits for an image or a node, or for its next attempt.
   const isStuck = ready === 0 && active + failures > 0;
   return { tone: isStuck ? 'waiting' : 'good', word: `${succeeded}/${job.spec.completions ?? 1} done` };
-}
-
-function replicaProgress({ ready = 0, wanted = 0 }: Record<'ready' | 'wanted', number | undefined>): Health {
-  return { tone: ready >= wanted ? 'good' : 'waiting', word: `${ready}/${wanted} ready` };
 }
 
 /** Gives the STATUS of a row of `flotilla compose ps` its color. */

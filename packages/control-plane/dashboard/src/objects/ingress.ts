@@ -1,5 +1,6 @@
 /** Lists the rules of an Ingress, and checks whether their backends can serve traffic. */
 import type { EndpointSlice, Ingress, IngressBackend, Service } from '@flotilla/api';
+import { type BackendProblem, resolveBackend } from '@flotilla/api/explanations';
 import { listServiceEndpoints } from './endpoints.ts';
 import type { Health } from './health.ts';
 
@@ -15,8 +16,14 @@ export function listRules({ spec }: Ingress): readonly Rule[] {
   return spec.defaultBackend ? [...rules, { match: '(default)', backend: spec.defaultBackend.service }] : rules;
 }
 
+const problemWords: Readonly<Record<BackendProblem['type'], string>> = {
+  'not-a-service': 'Not a Service',
+  'no-service': 'No such Service',
+  'no-port': 'No such port',
+};
+
 /**
- * Checks that the Service and port of an Ingress rule exist, and that the Service has a ready endpoint.
+ * Shows the problem that `flotilla status` finds with the backend of a rule, or else whether its port has a ready endpoint.
  * @param services the Services in the Ingress's namespace
  */
 export function backendHealth(
@@ -24,13 +31,12 @@ export function backendHealth(
   services: readonly Service[],
   slices: readonly EndpointSlice[],
 ): Health {
-  const service = services.find(({ metadata }) => metadata.name === backend?.name);
-  if (!service) return { tone: 'bad', word: 'No such Service' };
+  const resolved = resolveBackend(backend, services);
+  if (resolved.type !== 'found') return { tone: 'bad', word: problemWords[resolved.type], why: resolved.why };
+  const { service, port } = resolved;
   if (service.spec.type === 'ExternalName') return { tone: 'done', word: 'ExternalName' };
-  const wanted = backend?.port;
-  if (!service.spec.ports?.some(({ name, port }) => (wanted?.name ? name === wanted.name : port === wanted?.number)))
-    return { tone: 'bad', word: 'No such port' };
-  return listServiceEndpoints(service, slices).some(({ isReady }) => isReady)
+  const ofPort = slices.filter(({ ports }) => ports?.some(({ name = '' }) => name === (port?.name ?? '')));
+  return listServiceEndpoints(service, ofPort).some(({ isReady }) => isReady)
     ? { tone: 'good', word: 'Ready' }
     : { tone: 'bad', word: 'No endpoints' };
 }

@@ -1,6 +1,5 @@
 /**
- * Computes the rollout status and the revision history of a workload, like `kubectl rollout status` and
- * `kubectl rollout history`.
+ * Chooses the word for a workload's rollout, and lists its revisions like `kubectl rollout history`.
  */
 import { toJsonNumber } from '@flotilla/base/exact-json';
 import type {
@@ -11,6 +10,7 @@ import type {
   ReplicaSet,
   StatefulSet,
 } from '@flotilla/api';
+import { countReplicas, judgeRollout } from '@flotilla/api/explanations';
 import { type Health, assessHealth } from './health.ts';
 import { controllerUidOf } from './holdings.ts';
 import { isKind } from './kinds.ts';
@@ -46,30 +46,14 @@ function revisionOf(source: Revision['source']): Revision {
   return { source, number, template: { metadata: { ...metadata, labels }, spec } };
 }
 
-function countsOf(workload: RollingWorkload): Record<'wanted' | 'total' | 'updated' | 'available', number | undefined> {
-  if (isKind(workload, 'DaemonSet')) {
-    const { desiredNumberScheduled, currentNumberScheduled, updatedNumberScheduled, numberAvailable } =
-      workload.status ?? {};
-    return {
-      wanted: desiredNumberScheduled,
-      total: currentNumberScheduled,
-      updated: updatedNumberScheduled,
-      available: numberAvailable,
-    };
-  }
-  const { replicas, updatedReplicas, availableReplicas } = workload.status ?? {};
-  return { wanted: workload.spec.replicas, total: replicas, updated: updatedReplicas, available: availableReplicas };
-}
-
 export const isPaused = (workload: RollingWorkload): boolean =>
   isKind(workload, 'Deployment') && workload.spec.paused === true;
 
 export function assessRollout(workload: RollingWorkload): Health {
-  const { wanted = 0, total = 0, updated = 0, available = 0 } = countsOf(workload);
+  const { wanted, total, updated, available } = countReplicas(workload);
   const why = `${updated} of ${wanted} replicas updated, ${available} available${total > updated ? `, ${total - updated} old` : ''}`;
   if (isPaused(workload)) return { tone: 'done', word: 'Paused', why };
   if (assessHealth(workload).tone === 'bad') return { tone: 'bad', word: 'Stalled', why };
-  const isObserved = workload.status?.observedGeneration === workload.metadata.generation;
-  const isComplete = isObserved && [total, updated, available].every((count) => count === wanted);
+  const isComplete = judgeRollout(workload).state === 'ready';
   return isComplete ? { tone: 'good', word: 'Complete', why } : { tone: 'waiting', word: 'In progress', why };
 }

@@ -238,7 +238,7 @@ void t.test(
       ['Deployment', { status: { ...done, conditions: [is('Progressing', 'False')] } }, ['bad', 'Stalled', all]],
       [
         'StatefulSet',
-        { status: { ...done, availableReplicas: 2 }, spec: { replicas: 3, paused: true } },
+        { status: { ...done, readyReplicas: 2 }, spec: { replicas: 3, paused: true } },
         ['waiting', 'In progress', '3 of 3 replicas updated, 2 available'],
       ],
       [

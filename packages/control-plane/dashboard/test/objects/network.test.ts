@@ -52,29 +52,36 @@ void t.test('whyNoEndpoints explains why a Service has no ready endpoints', asyn
   const selected = (name: string, status?: object): Pod =>
     pod(name, {
       metadata: { labels: selector },
-      spec: { containers: [{}, { ports: [{ name: 'admin' }, { name: 'http', protocol: 'TCP' }] }] },
+      spec: {
+        containers: [{}, { ports: [{ name: 'admin' }, { name: 'http', protocol: 'TCP', containerPort: 8080 }] }],
+      },
       status,
     });
   const ready = selected('ready', { conditions: [{ type: 'Ready', status: 'True' }] });
   const close = pod('close', { metadata: { labels: { app: 'web' } } });
   const to = (targetPort: unknown, protocol = 'TCP') => ({ selector, ports: [{ targetPort, protocol }] });
+  const none = 'The Service has no endpoints: ';
   const cases: readonly (readonly [object, readonly Pod[], string])[] = [
-    [{}, [ready], 'The Service has no selector. Add one, or create an EndpointSlice with a ready address.'],
-    [{ selector }, [pod('far')], 'No pod in shop matches the selector app=web,tier=front.'],
+    [{}, [ready], `${none}it needs a selector, or an EndpointSlice with a ready address.`],
+    [{ selector }, [pod('far')], `${none}its selector app=web,tier=front matches no pod.`],
     [
       { selector },
       [pod('far'), close],
-      'No pod in shop matches the selector app=web,tier=front. Pod close lacks only tier=front.',
+      `${none}its selector app=web,tier=front matches no pod; pod close lacks only tier=front.`,
     ],
-    [{ selector: { app: 'db' } }, [close], 'No pod in shop matches the selector app=db.'],
-    [to('https'), [ready], 'No selected pod has a TCP port named "https", which is the targetPort.'],
-    [to('http', 'UDP'), [ready], 'No selected pod has a UDP port named "http", which is the targetPort.'],
+    [{ selector: { app: 'db' } }, [close], `${none}its selector app=db matches no pod.`],
+    [to('https'), [ready], 'The Service has the targetPort https, but its pods have no port of that name for TCP.'],
+    [
+      to('http', 'UDP'),
+      [ready],
+      'The Service has the targetPort http, but its pods have no port of that name for UDP.',
+    ],
     [to('http'), [selected('new'), ready], 'Waiting for the EndpointSlice controller.'],
-    [to(80), [close, selected('new')], 'No selected pod is ready. new is Pending.'],
+    [to(80), [close, selected('new')], 'The Service has no ready pod: pod new is Pending.'],
     [
       { selector },
       [selected('old', { phase: 'Failed', reason: 'Evicted', message: 'no disk' })],
-      'No selected pod is ready. old is Evicted: no disk',
+      'The Service has no ready pod: pod old is Evicted (no disk).',
     ],
   ];
   for (const [spec, pods, expected] of cases) t.equal(whyNoEndpoints(service(spec), pods), expected);
@@ -105,19 +112,22 @@ void t.test(
       service({ type: 'ExternalName' }, 'alias'),
       service({}, 'headless'),
     ];
-    const slices = [slice(), slice({ endpoints: [{ addresses: ['10.0.0.2'], conditions: { ready: false } }] })];
+    const served = { ports: [{ name: 'http', port: 8080 }] };
+    const slices = [slice(served), slice({ endpoints: [{ addresses: ['10.0.0.2'], conditions: { ready: false } }] })];
     const cases = [
       [{ name: 'web', port: { number: 80 } }, 'good', 'Ready'],
       [{ name: 'web', port: { name: 'http' } }, 'good', 'Ready'],
-      [{ name: 'web', port: { number: 443 } }, 'bad', 'No such port'],
-      [{ name: 'web', port: { name: 'https' } }, 'bad', 'No such port'],
-      [{ name: 'web' }, 'bad', 'No such port'],
-      [{ name: 'headless' }, 'bad', 'No such port'],
+      [{ name: 'web', port: { number: 81 } }, 'bad', 'No endpoints'],
+      [{ name: 'web', port: { number: 443 } }, 'bad', 'No such port', 'its Service web has no port 443'],
+      [{ name: 'web', port: { name: 'https' } }, 'bad', 'No such port', 'its Service web has no port https'],
+      [{ name: 'headless', port: { number: 80 } }, 'bad', 'No such port', 'its Service headless has no port 80'],
       [{ name: 'idle', port: { number: 80 } }, 'bad', 'No endpoints'],
       [{ name: 'alias' }, 'done', 'ExternalName'],
-      [undefined, 'bad', 'No such Service'],
+      [{ name: 'gone' }, 'bad', 'No such Service', 'its Service gone does not exist'],
+      [undefined, 'bad', 'Not a Service', 'its backend is not a Service'],
     ] as const;
-    for (const [backend, tone, word] of cases)
-      t.strictSame(backendHealth({ match: '/', backend }, services, slices), { tone, word });
+    for (const [backend, tone, word, why] of cases)
+      t.strictSame(backendHealth({ match: '/', backend }, services, slices), asJson({ tone, word, why }));
+    t.equal(backendHealth({ match: '/', backend: { name: 'web' } }, services, slices).word, 'No such port');
   },
 );
