@@ -46,7 +46,7 @@ export {
   duplicateField,
 } from './field-error.ts';
 export type { FieldErrorType, FieldError } from './field-error.ts';
-export { parsePercent, scaledValue } from './int-or-percent.ts';
+export { parsePercent, scaledValue } from './units/int-or-percent.ts';
 export { gitVersion, kubernetesVersion } from './kubernetes-version.ts';
 export {
   kindRegistry,

@@ -4,7 +4,7 @@
  */
 import { type JsonObject, isRecord, recordsInList, stringOrEmpty } from '@flotilla/base';
 import { isReady } from './conditions.ts';
-import { type Readiness, type Replicated, judgeRollout, outdated, waiting } from './explain/rollouts.ts';
+import { type Readiness, type Replicated, judgeRollout, outdated, waiting } from './rollouts.ts';
 
 export type { Readiness };
 

@@ -16,7 +16,7 @@ export {
   resolveBackend,
   selectPods,
 } from './backends.ts';
-export { countReplicas, judgeRollout } from './rollouts.ts';
+export { countReplicas, judgeRollout } from '../rollouts.ts';
 
 export type Condition = Readonly<
   Partial<Record<'type' | 'status' | 'reason' | 'message' | 'lastTransitionTime', string | undefined>>

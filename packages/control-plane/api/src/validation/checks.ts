@@ -1,7 +1,7 @@
 /** Validation checks that many kinds share. Each check returns the errors of one field. */
 import type { IntOrString } from '../object.ts';
 import { type FieldError, collectErrors, invalidField, requiredField, notSupported } from '../field-error.ts';
-import { parsePercent } from '../int-or-percent.ts';
+import { parsePercent } from '../units/int-or-percent.ts';
 import { invalidAll } from './metadata.ts';
 import { dnsSubdomainProblems, portNameProblems, portNumberProblems } from './names.ts';
 

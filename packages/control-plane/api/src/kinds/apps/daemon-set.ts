@@ -2,7 +2,7 @@
 import { ageColumn, integerColumn, labelsText, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalidField, requiredField, notSupported } from '../../field-error.ts';
-import { parsePercent } from '../../int-or-percent.ts';
+import { parsePercent } from '../../units/int-or-percent.ts';
 import type { DaemonSet, DaemonSetUpdateStrategy, RollingUpdateDaemonSet } from '../../object.ts';
 import { whenFieldChanged, deepEqual } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';

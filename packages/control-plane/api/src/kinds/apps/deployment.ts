@@ -3,7 +3,7 @@ import type { Deployment, DeploymentStrategy, RollingUpdateDeployment } from '..
 import { loadModel } from '../../schema/model-of.ts';
 import { ageColumn, integerColumn, nameColumn, textColumn } from '../../columns.ts';
 import { forbidden, invalidField, requiredField, notSupported, type FieldError } from '../../field-error.ts';
-import { parsePercent } from '../../int-or-percent.ts';
+import { parsePercent } from '../../units/int-or-percent.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
 import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';

@@ -2,7 +2,7 @@
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalidField } from '../../field-error.ts';
-import { parsePercent } from '../../int-or-percent.ts';
+import { parsePercent } from '../../units/int-or-percent.ts';
 import type { PersistentVolumeClaim, PodTemplateSpec, StatefulSet, StatefulSetSpec } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';

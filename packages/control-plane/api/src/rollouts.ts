@@ -1,6 +1,9 @@
-/** Counts the replicas of a workload, and decides whether its rollout is complete, like `kubectl rollout status`. */
-import { findCondition } from '../conditions.ts';
-import type { DaemonSet, Deployment, ReplicaSet, ReplicationController, StatefulSet } from '../object.ts';
+/**
+ * Counts the replicas of a workload, and decides whether its rollout is complete, like `kubectl rollout status`. The
+ * dashboard uses this file too, so it imports nothing that needs Node.
+ */
+import { findCondition } from './conditions.ts';
+import type { DaemonSet, Deployment, ReplicaSet, ReplicationController, StatefulSet } from './object.ts';
 
 export type Replicated = Deployment | StatefulSet | DaemonSet | ReplicaSet | ReplicationController;
 

@@ -2,10 +2,9 @@
  * Handles values that are either an integer or a percentage, such as `maxSurge` and `maxUnavailable` (apimachinery
  * `util/intstr`).
  */
-import type { IntOrString } from './object.ts';
 
 /** Returns the number in a percentage string such as `"25%"`, or undefined for any other value. */
-export function parsePercent(value: IntOrString): number | undefined {
+export function parsePercent(value: number | string): number | undefined {
   const match = typeof value === 'string' ? /^([0-9]+)%$/u.exec(value) : null;
   return match ? Number(match[1]) : undefined;
 }
@@ -14,7 +13,7 @@ export function parsePercent(value: IntOrString): number | undefined {
  * Resolves an integer, or a percentage of `total`. Throws on any other string, which validation would have rejected.
  */
 export function scaledValue(
-  value: IntOrString,
+  value: number | string,
   { total, roundUp }: { readonly total: number; readonly roundUp: boolean },
 ): number {
   if (typeof value === 'number') return value;
