@@ -7,6 +7,17 @@ export { type AsyncQueue, createAsyncQueue } from './async/async-queue.ts';
 export { type Backoff, type BackoffOptions, createBackoff } from './async/backoff.ts';
 export { type EndStep, allEnded, endAfter, endAll } from './async/end-all.ts';
 export { type Running, type TaskGroup, createTaskGroup } from './async/task-group.ts';
+export { type KeyedLock, type Lock, createKeyedLock, createLock } from './async/lock.ts';
+export {
+  type Delays,
+  type FailureWarning,
+  type NextRound,
+  Wakeup,
+  poll,
+  repeat,
+  retry,
+  within,
+} from './async/retry.ts';
 export { type Pacer, createPacer } from './async/pacer.ts';
 export { atTurnEnd, behindPromises, withoutBatching } from './async/turn-end.ts';
 export { answerProgressProbes, hungAfterMs, watchProgress } from './async/progress-watchdog.ts';
