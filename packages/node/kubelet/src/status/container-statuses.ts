@@ -1,5 +1,6 @@
 /** Converts the runtime's state of a pod's containers to API container statuses. */
 import {
+  isFinished,
   mayRestartAll,
   restartsAfter,
   timestamp,
@@ -7,6 +8,7 @@ import {
   type ContainerState,
   type ContainerStatus,
   type Pod,
+  type PodStatus,
   type ResourceRequirements,
   type ResourceStatus,
 } from '@flotilla/api';
@@ -142,6 +144,15 @@ function mountsOf(
 function isFinal(pod: Pod, container: Container, { state, restartCount }: ContainerStatus): boolean {
   if (state?.terminated === undefined || mayRestartAll(pod)) return false;
   return !restartsAfter(pod, container, state.terminated.exitCode, restartCount);
+}
+
+/** Returns true if `status` takes back the final phase of `pod`, or the final state of one of its containers. */
+export function revives(pod: Pod, status: PodStatus): boolean {
+  if (isFinished(pod) && status.phase !== pod.status?.phase) return true;
+  return [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])].some(({ name, state }) => {
+    const [container, known] = [findContainer(pod, name), findContainerStatus(pod, name)];
+    return !state?.terminated && container !== undefined && known !== undefined && isFinal(pod, container, known);
+  });
 }
 
 /** A container that is being replaced is reported as waiting, because `terminated` could be final. */

@@ -15,6 +15,7 @@ import {
 import type { Logger, TaskGroup } from '@flotilla/base';
 import { isStatic } from '../pod/pod-source.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
+import { revives } from './container-statuses.ts';
 
 export interface StatusManager {
   start(group: TaskGroup): void;
@@ -41,6 +42,8 @@ interface Entry {
   readonly pod: Pod;
   readonly wanted: PodStatus;
   readonly response: Pod | undefined;
+  /** The response that was the latest when `wanted` was computed. */
+  readonly basis: Pod | undefined;
   readonly delivered: boolean;
 }
 
@@ -66,7 +69,10 @@ export function createStatusManager(options: { readonly client: ApiClient; reado
       return pod;
     return { ...pod, status: response.status };
   };
-  const send = async ({ pod, wanted }: Entry, signal: AbortSignal): Promise<Pod | undefined> => {
+  const send = async ({ pod, wanted, response, basis }: Entry, signal: AbortSignal): Promise<Pod | undefined> => {
+    // A status that was computed during the previous write may contradict that write. The write's watch event wakes the
+    // pod's worker, which then computes a new status.
+    if (response !== basis && revives(newest(pod), wanted)) return undefined;
     const { namespace, name, uid } = podIdentityOf(pod);
     const apiUid = isStatic(pod) ? undefined : uid;
     const patch = statusPatch({ uid: apiUid, before: newest(pod).status ?? {}, wanted });
@@ -101,7 +107,8 @@ export function createStatusManager(options: { readonly client: ApiClient; reado
       // Keep the first `startTime` that was computed for the pod. Otherwise a second value could be computed before the
       // first is written, and the status could alternate between the two forever.
       const startTime = before?.wanted.startTime ?? wanted.startTime;
-      entries.set(uid, { pod, wanted: { ...wanted, startTime }, response: before?.response, delivered: false });
+      const response = before?.response;
+      entries.set(uid, { pod, wanted: { ...wanted, startTime }, response, basis: response, delivered: false });
       queue.add(uid);
     },
     newest,
