@@ -88,9 +88,14 @@ t.test(
     t.equal((await callRaw(session, { ...huge, timeoutMs: 10_000 })).grpcStatus, 8, 'a size that no frame has');
     t.equal((await callRaw(session, { path: '/etcdserverpb.KV/Put', body: framed(Buffer.alloc(0)) })).grpcStatus, 12);
     await victim.probe();
-    const [refusal, ...bugs] = victim.bugs();
-    t.match(refusal, /refusing a peer that has a different history/);
-    t.strictSame(bugs, [], `SEED=${seed}`);
+    const isRefusal = (line: string): boolean => line.includes('refusing a peer that has a different history');
+    // The member logs a refusal once in each period of its reports, and a period may end between two of the three calls.
+    t.ok([1, 2].includes(victim.bugs().filter(isRefusal).length), 'the other history is logged, but not for each call');
+    t.strictSame(
+      victim.bugs().filter((line) => !isRefusal(line)),
+      [],
+      `SEED=${seed}`,
+    );
   },
 );
 
