@@ -26,7 +26,7 @@ export function proxyFor(url: URL, env: Environment): URL | undefined {
     .split(/[\s,]+/);
   if (exceptions.some((exception) => exception !== '' && covers(exception, url))) return undefined;
   const proxy = value.includes('://') ? value : `http://${value}`;
-  if (/^https?:/.test(proxy) && URL.canParse(proxy)) return new URL(proxy);
+  if (/^https?:/i.test(proxy) && URL.canParse(proxy)) return new URL(proxy);
   throw new OperatingError('INVALID_OPTIONS', `${name} is not a URL such as http://proxy.example.com:3128`);
 }
 

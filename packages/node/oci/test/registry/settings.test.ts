@@ -142,6 +142,7 @@ t.test('proxyFor interprets HTTP_PROXY, HTTPS_PROXY and NO_PROXY by the same rul
     [choose('https://a.io', env), choose('http://a.io', env), choose('http://a.io', {})],
     ['https://upper/', 'http://plain:3128/', undefined],
   );
+  t.equal(choose('https://a.io', { HTTPS_PROXY: 'HTTP://Proxy:3128' }), 'http://proxy:3128/');
   for (const host of ['localhost', '127.0.0.9', '[::1]']) t.equal(choose(`https://${host}`, env), undefined);
   const cases: readonly (readonly [string, readonly string[], readonly string[]])[] = [
     [',x.io  A.io,', ['a.io', 'b.a.io:1'], ['ba.io', 'a.io.com', 'b.io.']],
