@@ -1,5 +1,11 @@
 /** Tests the rules about Services, Ingress backends and rollouts that the commands and the dashboard share. */
-import { countReplicas, findServiceProblem, judgeRollout, resolveBackend } from '@flotilla/api/explanations';
+import {
+  countReplicas,
+  findServiceProblem,
+  explainUnreadyPod,
+  judgeRollout,
+  resolveBackend,
+} from '@flotilla/api/explanations';
 import t from 'tap';
 
 const labels = { app: 'web' };
@@ -77,4 +83,14 @@ void t.test('judgeRollout says what a rollout waits for', async (t) => {
   ] as const;
   for (const [kind, status, why] of cases)
     t.strictSame(judgeRollout(workload(kind, status)), why ? { state: 'waiting', why } : { state: 'ready' }, kind);
+});
+
+void t.test('explainUnreadyPod gives a reason once if a container and a warning both have it', async (t) => {
+  const message = 'secret "db" not found';
+  const status = { containerStatuses: [{ name: 'main', ready: false, state: { waiting: { message } } }] };
+  const pod = { metadata: { name: 'web' }, spec: { nodeName: 'a' }, status };
+  const explain = (warning: string) =>
+    explainUnreadyPod(pod, { findWarning: (_, reasons) => (reasons.test('FailedMount') ? warning : undefined) });
+  t.equal(explain(`MountVolume.SetUp failed: ${message}`), `MountVolume.SetUp failed: ${message}`);
+  t.equal(explain('the disk is full'), `${message}; the disk is full`);
 });

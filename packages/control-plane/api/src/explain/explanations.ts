@@ -121,7 +121,11 @@ export function explainUnreadyPod(pod: Pod, { findWarning, waits }: Causes): str
     findWarning(pod, /^FailedPostStartHook$/) === undefined
       ? findWarning(pod, podWarnings)?.replace(/(probe \w+).*/s, '$1')
       : 'its postStart hook has failed';
-  return [ofContainers[0], warning].filter(Boolean).join('; ') || findCondition(pod, 'Ready')?.message;
+  const reason = ofContainers[0];
+  return (
+    [reason !== undefined && warning?.includes(reason) ? undefined : reason, warning].filter(Boolean).join('; ') ||
+    findCondition(pod, 'Ready')?.message
+  );
 }
 
 /** Says in which state and where a pod is that is not ready or keeps crashing, and why. */
