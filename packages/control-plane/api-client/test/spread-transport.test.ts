@@ -1,7 +1,7 @@
 /** Tests how a busy client finds the API server's processes and spreads its writes over them. */
 import { setImmediate as turn } from 'node:timers/promises';
 import type { Transport } from '@flotilla/api-client';
-import { OperatingError, createManualClock } from '@flotilla/base';
+import { createManualClock } from '@flotilla/base';
 import t from 'tap';
 import { withBatchedWrites } from '../dist/transport/batched-writes.js';
 import { spreadTransport } from '../dist/transport/spread-transport.js';
@@ -9,7 +9,7 @@ import { spreadTransport } from '../dist/transport/spread-transport.js';
 const ref = { group: '', version: 'v1', resource: 'pods', namespace: 'default' };
 
 /** Returns a client of an address that hands its connections to `processes` in turn. A write returns its process. */
-function connect(processes: string[], { hasIdentify = true, firstTurn = 0 } = {}) {
+function connect(processes: string[], { firstTurn = 0 } = {}) {
   const clock = createManualClock();
   const connections: { readonly process: string; isClosed: boolean }[] = [];
   let hold = Promise.resolve();
@@ -24,7 +24,7 @@ function connect(processes: string[], { hasIdentify = true, firstTurn = 0 } = {}
     };
     return {
       protocol: () => 'grpc',
-      identify: () => (hasIdentify ? answer() : Promise.reject(new OperatingError('API_UNIMPLEMENTED', ''))),
+      identify: answer,
       delete: answer,
       writeMany: (writes: unknown[]) => Promise.allSettled(writes.map(answer)),
       close: () => void (connection.isClosed = true),
@@ -98,11 +98,4 @@ t.test('a client that has calmed down closes its further connections after their
   t.same(new Set(await writes), new Set('ab'));
   await run(0, 4);
   t.same(openOnes(), ['a']);
-});
-
-t.test('a server of an earlier release gets no further connections', async (t) => {
-  const { connections, write, run } = connect(['a', 'b'], { hasIdentify: false });
-  await run(300, 10);
-  t.equal(connections.length, 1);
-  t.same(new Set(await write(10)), new Set('a'));
 });

@@ -8,7 +8,6 @@ import { OperatingError, systemClock, systemRandomness } from '@flotilla/base';
 import { withBatchedWrites } from '../transport/batched-writes.ts';
 import { asItIs, asObject, asStatus } from '../transport/json.ts';
 import { type CallObserver, observedTransport } from '../transport/observed-transport.ts';
-import { leaseOfFence, withOptionalFence } from '../transport/lease-fence.ts';
 import { isRenewableFence, withFenceRenewal } from '../transport/renewable-fence.ts';
 import { retryingTransport } from '../transport/retrying-transport.ts';
 import { restTransport } from '../transport/rest-transport.ts';
@@ -228,7 +227,8 @@ export function clientOver(transport: Transport, writing: Writing): ApiClient {
     transport,
     fence: writing.fence,
     resource: (type) => resourceClient(transport, type, writing),
-    withFence: (fence) => clientOver(transportFor(fence, transport), { ...writing, fence }),
+    withFence: (fence) =>
+      clientOver(isRenewableFence(fence) ? withFenceRenewal(transport) : transport, { ...writing, fence }),
     withBatchedWrites: () => clientOver(withBatchedWrites(transport), writing),
     close: () => transport.close(),
   };
@@ -328,9 +328,4 @@ function resourceClient<T extends KubeObject>(
         asObject(await transport.update(at(name, subresource), body, write(options))),
     }),
   };
-}
-
-function transportFor(fence: Fence, transport: Transport): Transport {
-  if (isRenewableFence(fence)) return withFenceRenewal(transport);
-  return leaseOfFence(fence) ? withOptionalFence(transport) : transport;
 }

@@ -9,7 +9,6 @@
  * Leases. A process that fails therefore fails only the writes that it has in flight.
  */
 import { type Clock, type Timer, isRecord, timeoutSignal } from '@flotilla/base';
-import { isUnimplemented } from './errors.ts';
 import { type Transport, type Write, writeAlone } from './transport.ts';
 
 interface Connection {
@@ -43,11 +42,9 @@ export function spreadTransport(open: () => Transport, clock: Clock): Transport 
     if (connection.calls === 0 && further.delete(connection)) connection.transport.close();
   };
   const identify = (connection: Connection): Promise<string | undefined> =>
-    Promise.resolve(connection.transport.identify?.({ signal: timeoutSignal(surveyPeriodMs) })).catch(
-      (error: unknown) => {
-        if (isUnimplemented(error)) calm = calmPeriods;
-        return undefined;
-      },
+    Promise.resolve(connection.transport.identify?.({ signal: timeoutSignal(surveyPeriodMs) })).then(
+      (process) => process,
+      () => undefined,
     );
 
   /** Returns a connection to each process that answers, and drops the others. */
