@@ -157,29 +157,26 @@ void t.test(
   },
 );
 
-void t.test(
-  'the first upgraded server of format 0 waits for a second one, and can still go back',
-  { skip },
-  async (t) => {
-    const { builds, servers, workload } = await startServers(t, '3678cf01');
-    const [first, second, third] = servers;
-    await switchBuild(first, builds.current);
-    const readLog = () => first.sh(`cat ${stateDirectory}/logs/a.log`);
-    await until('the member waits', readLog, {
-      includes: 'waiting for the other members to be upgraded',
-      pauseMs: 500,
-    });
-    t.match(await first.sh('flotilla status 2>&1 || true'), 'upgrade and restart the other servers');
-    const untilBack = await switchBuild(first, builds.earlier);
-    await untilBack();
-    await workload.exercise();
+for (const commit of ['3678cf01', 'b6810ad7'] as const)
+  void t.test(
+    `a server refuses to run beside ${commit}, and upgrading all at once loses nothing`,
+    { skip },
+    async (t) => {
+      const { builds, servers, workload } = await startServers(t, commit);
+      const [first, ...others] = servers;
+      await first.sh('systemctl stop flotilla');
+      const listState = () =>
+        first.sh(`cd ${stateDirectory}; find . -maxdepth 1; find store/ brain/ -type f -exec cksum {} + 2>&1 || true`);
+      const before = await listState();
+      await installBuild(first, builds.current);
+      t.match(await first.sh('flotilla resume 2>&1 || true'), 'Flotilla 0.1.0 or older runs on');
+      t.equal(await listState(), before, 'nothing was changed');
 
-    const waits = [await switchBuild(first, builds.current), await switchBuild(second, builds.current)];
-    for (const untilReady of waits) await untilReady();
-    const untilLastIsReady = await switchBuild(third, builds.current);
-    await untilLastIsReady();
-    await untilStatusIsClean(t, first);
-    await workload.check(t, { restarts: 0 });
-    t.strictSame(await describeMembers({ host: first }), ['a voter', 'b voter', 'c voter']);
-  },
-);
+      for (const server of others) await server.sh('systemctl stop flotilla');
+      for (const server of others) await installBuild(server, builds.current);
+      for (const server of servers) await server.sh('systemctl start flotilla');
+      await untilStatusIsClean(t, first);
+      await workload.check(t, { restarts: 0 });
+      t.strictSame(await describeMembers({ host: first }), ['a voter', 'b voter', 'c voter']);
+    },
+  );

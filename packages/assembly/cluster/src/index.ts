@@ -104,7 +104,7 @@ export {
   saveForeignEntries,
 } from './state/admin-kubeconfig.ts';
 export { forgetApiServer, rememberApiServers } from './state/api-servers.ts';
-export { awaitsMemberMigration, checkStateStarts, migrateState } from './migration/format-0-files.ts';
+export { checkStateStarts, migrateState } from './migration/format-0-files.ts';
 export { checkStateFormat, developmentStore, isDevelopmentState } from './state/format.ts';
 export {
   type ClusterSettings,

@@ -1,16 +1,19 @@
 /** Defines the context that every command on a machine receives, and the checks of the machine's record. */
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
+import { readApiServers } from '@flotilla/api-client/daemon';
 import { OperatingError, shellQuote } from '@flotilla/base';
 import {
   type CommandContext,
   type MachineRecord,
   type StateDirectory,
+  certificateFiles,
   isCopy,
   readMachineRecord,
   readRunning,
   type RecordAccess,
   migrateState,
 } from '@flotilla/cluster';
+import { refuseOldServers } from './clients/version-check.ts';
 
 export interface MachineContext extends CommandContext {
   readonly state: StateDirectory;
@@ -55,7 +58,14 @@ export function refuseCopiedState(state: StateDirectory): void {
   );
 }
 
-/** Migrates the state of a stopped machine, if it has an earlier format. A copy is left alone, because it is refused. */
+/**
+ * Migrates the state of a stopped machine, if it has an earlier format. A copy is left alone, because it is refused.
+ * @throws OperatingError `SERVER_TOO_OLD` if this version can't run beside the cluster's servers
+ */
 export async function migrateMachine({ state }: Pick<MachineContext, 'state'>): Promise<void> {
-  if (existsSync(state.machine) && !isCopy(state)) await migrateState(state);
+  if (!existsSync(state.machine) || isCopy(state)) return;
+  const { certificate } = certificateFiles(state.pki, 'ca');
+  if (existsSync(certificate) && !readRunning(state.running))
+    await refuseOldServers(readApiServers(state.apiServers), readFileSync(certificate));
+  await migrateState(state);
 }

@@ -2,9 +2,6 @@
  * Migrates the files of a state directory from format 0 to format 1. This folder is the only code that reads format 0.
  * Each step is atomic and does nothing when it is repeated, and the file `format` is written last. A store member
  * migrates its own data directory when it starts.
- *
- * A server's member may have to wait for the other servers. Until it has migrated, the link `brain` lets the earlier
- * build find its data, and every start repeats the steps, because that build may have run again.
  */
 import {
   existsSync,
@@ -40,8 +37,9 @@ const isMigratable = (state: StateDirectory): boolean => hasFormat0(state) && !r
  * @throws OperatingError `STATE_NOT_OURS` if other users could have written the directory
  */
 export async function migrateState(state: StateDirectory, members: readonly string[] = []): Promise<void> {
-  const isFirst = isMigratable(state);
-  if (!isFirst && !(hasWayBack(state) && isFormat1(state) && !readRunning(state.running))) return;
+  // 0.2.0 may have left a link to the store under its former name.
+  if (isLinkToStore(developmentStore(state))) rmSync(developmentStore(state));
+  if (!isMigratable(state)) return;
   checkOwnDirectory(state.root, [state.pki]);
   moveStore(state);
   if (existsSync(state.machine)) migrateMachine(state);
@@ -50,22 +48,8 @@ export async function migrateState(state: StateDirectory, members: readonly stri
   replaceFile(state.format, '1\n', { flush: true });
 }
 
-/** Returns true while a server's store member still has the data of format 0, which the earlier build can open. */
-export function awaitsMemberMigration(state: StateDirectory): boolean {
-  return hasWayBack(state) && hasUnmigratedMember(state);
-}
-
-const isFormat1 = ({ format }: StateDirectory): boolean => existsSync(format) && readFileSync(format, 'utf8') === '1\n';
-
-function hasWayBack(state: StateDirectory): boolean {
-  const link = developmentStore(state);
-  return lstatSync(link, { throwIfNoEntry: false })?.isSymbolicLink() === true && readlinkSync(link) === 'store';
-}
-
-function hasUnmigratedMember(state: StateDirectory): boolean {
-  const has = (member: string, file: string): boolean => existsSync(join(state.store(member), file));
-  return namesIn(state.store('')).some((member) => has(member, 'witness') && !has(member, 'identity'));
-}
+const isLinkToStore = (path: string): boolean =>
+  lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true && readlinkSync(path) === 'store';
 
 function moveStore(state: StateDirectory): void {
   const [from, to] = [developmentStore(state), join(state.root, 'store')];
@@ -80,10 +64,7 @@ function moveStore(state: StateDirectory): void {
 }
 
 function migrateMachine(state: StateDirectory): void {
-  const link = developmentStore(state);
-  if (hasUnmigratedMember(state) && !existsSync(link)) symlinkSync('store', link);
   renameKeys(join(state.acceptedConfig, 'config.json'), (key) => (key === 'brain' ? 'store' : key));
-  if (hasWayBack(state) && !hasUnmigratedMember(state)) rmSync(link);
 }
 
 async function migrateLocalCluster(state: StateDirectory, members: readonly string[]): Promise<void> {

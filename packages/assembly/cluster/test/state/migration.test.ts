@@ -1,5 +1,5 @@
 /** Tests the migration of a state directory's files. test/integration/upgrade/ opens the state of real builds. */
-import fs, { chmodSync, existsSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import fs, { chmodSync, existsSync, readFileSync, readdirSync, statSync, symlinkSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { type StateDirectory, checkStateFormat, migrateState, stateDirectoryAt } from '@flotilla/cluster';
@@ -81,17 +81,15 @@ for (const [kind, files] of Object.entries({ 'local cluster': local, server })) 
   });
 }
 
-void t.test("the earlier build finds a server's data until the member has migrated it", async (t) => {
+void t.test("a server's store and config get their new names, and no link keeps the former one", async (t) => {
   const state = createState(t, server);
-  const config = join(state.acceptedConfig, 'config.json');
   await migrateState(state);
-  t.equal(readFileSync(join(state.root, 'brain/a/witness'), 'utf8'), 'one');
-  // The earlier build has run again, and has saved its config.
-  writeFileSync(config, '{"brain":{}}');
-  writeFileSync(join(state.store('a'), 'identity'), '');
-  await migrateState(state);
-  t.equal(readFileSync(config, 'utf8'), '{"store":{}}');
+  t.equal(readFileSync(join(state.store('a'), 'witness'), 'utf8'), 'one');
+  t.match(readFileSync(join(state.acceptedConfig, 'config.json'), 'utf8'), /^\{"store":/);
   t.notOk(existsSync(join(state.root, 'brain')));
+  symlinkSync('store', join(state.root, 'brain'));
+  await migrateState(state);
+  t.notOk(existsSync(join(state.root, 'brain')), 'the link that 0.2.0 left is removed');
   t.ok(existsSync(join(state.store('a'), 'witness')));
 });
 

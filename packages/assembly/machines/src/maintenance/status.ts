@@ -30,7 +30,7 @@ import { type MachineContext, requireRecord } from '../context.ts';
 import { serverLabel } from '../clients/server-label.ts';
 import { askMembers, checkMachines, memberFindings, readPublished, reportedTimeMs } from '../status/cluster-checks.ts';
 import { addFirewallCommands } from '../status/firewall-remedies.ts';
-import { describeLostData, describeUpgradeWait } from '../supervisor/read-spec.ts';
+import { describeLostData } from '../supervisor/read-spec.ts';
 import { processTitle } from '../supervisor/supervisor.ts';
 import { newestGeneration, ownGeneration } from '../trust/generation.ts';
 import { checkBackupRepository } from './repository-status.ts';
@@ -194,7 +194,7 @@ function ownFindings(
       'the cluster was restored or recovered without this server',
       'run `flotilla leave --force`, and join again',
     );
-  const obstacle = describeLostData(state, record) ?? describeUpgradeWait(state);
+  const obstacle = describeLostData(state, record);
   if (obstacle) add('member-unhealthy', obstacle.cause, obstacle.remedy);
   if (!processes)
     add(

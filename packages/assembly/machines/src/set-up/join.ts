@@ -40,6 +40,7 @@ import { apiServers } from '../trust/tokens.ts';
 import { checkBesideVirtualAddress } from './addresses.ts';
 import { adviseOpeningHere, adviseOpeningServer, readFirewallSite, withAdvice } from './firewall-advice.ts';
 import { serverLabel } from '../clients/server-label.ts';
+import { refuseOldServers } from '../clients/version-check.ts';
 import {
   clockProblems,
   memberPorts,
@@ -80,6 +81,7 @@ export async function checkJoin(
     },
   );
   report(`found the cluster at ${cluster.server}, and verified its CA`);
+  await refuseOldServers([new URL(cluster.server).host], cluster.authority);
   const skewMs = await retryWhileUnavailable(context, () => measureClockSkew(cluster, context));
   throwOnProblems(clockProblems(clock.wallMs(), skewMs));
   const record = earlier ?? (await newRecord(request, context, new URL(cluster.server).hostname));

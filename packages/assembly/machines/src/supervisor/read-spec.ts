@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { cidrsOverlap, shellWord } from '@flotilla/base';
-import { type MachineRecord, type StateDirectory, hasMemberLostData, awaitsMemberMigration } from '@flotilla/cluster';
+import { type MachineRecord, type StateDirectory, hasMemberLostData } from '@flotilla/cluster';
 import { readApiServers, splitHostPort } from '@flotilla/api-client/daemon';
 import { readAcceptedConfig } from '../config/accepted-config.ts';
 import { readDatastore } from '../datastore.ts';
@@ -63,17 +63,6 @@ export function describeLostData(
       `if its disk is not mounted, mount it. If the other servers have a quorum, run \`flotilla node remove ${shellWord(nodeName)}\` on one of them ` +
       'and `flotilla leave --force` here, and join again. Otherwise run `flotilla recover` on a server that has its data or, ' +
       'if none has, `flotilla recover --snapshot FILE` with a file from `flotilla snapshot list`',
-  };
-}
-
-/** Says what to do if this server's store member can't migrate its data before other servers are upgraded. */
-export function describeUpgradeWait(
-  state: StateDirectory,
-): { readonly cause: string; readonly remedy: string } | undefined {
-  if (!awaitsMemberMigration(state) || readApiServers(state.apiServers).length < 2) return undefined;
-  return {
-    cause: "the store's member can't work with members of the earlier build, and waits until most servers are upgraded",
-    remedy: 'upgrade and restart the other servers now. Until then, the earlier build can still start here',
   };
 }
 

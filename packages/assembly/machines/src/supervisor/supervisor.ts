@@ -27,7 +27,7 @@ import { machineCatalog } from '../plan/catalog.ts';
 import { noteForwarding } from '../system/forwarding.ts';
 import { startShutdownUnit } from '../system/systemd-units.ts';
 import { type AddressFollower, createAddressFollower } from './follow-address.ts';
-import { describeLostData, isMemberRemoved, readMachineSpec, describeUpgradeWait } from './read-spec.ts';
+import { describeLostData, isMemberRemoved, readMachineSpec } from './read-spec.ts';
 import { refreshConfig } from './refresh-config.ts';
 
 export type { MachineContext };
@@ -67,8 +67,6 @@ export async function runMachine(context: MachineContext): Promise<void> {
     context.report(`a reboot may kill the pods without their grace periods: ${errorMessageOf(error)}`),
   );
   try {
-    const wait = describeUpgradeWait(state);
-    if (wait) context.report(`${wait.cause}: ${wait.remedy}`);
     const configProblem = await refreshConfig(context);
     const follower = createAddressFollower(context);
     while (!signal.aborted) {

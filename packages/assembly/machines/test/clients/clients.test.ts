@@ -1,6 +1,7 @@
 /** Tests the requests and connections with which a machine probes its servers, and the clients that its commands get. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { createSecureServer } from 'node:http2';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { createManualClock } from '@flotilla/base';
@@ -10,6 +11,7 @@ import { createFiles, describeFailure } from '@flotilla/base/test/support/bench'
 import t, { type Test } from 'tap';
 import { openApiProbe } from '../../dist/clients/api-probe.js';
 import { openStore, withClients } from '../../dist/clients/clients.js';
+import { refuseOldServers } from '../../dist/clients/version-check.js';
 import { saveDatastore } from '../../dist/datastore.js';
 import { askMembers } from '../../dist/status/cluster-checks.js';
 import { awaitNode } from '../../dist/supervisor/readiness.js';
@@ -104,4 +106,21 @@ t.test('awaitNode reports a Ready node, and otherwise fails with the reason why 
   answers.set('/api/v1/nodes/one', nodeWith('one'));
   await awaitNode(workerRecord, context);
   t.strictSame(context.said(), ['node one is Ready']);
+});
+
+t.test('refuseOldServers refuses only a server that lacks the gRPC method of 0.2.0', async (t) => {
+  const answering = async (status: string): Promise<string> => {
+    const server = createSecureServer({ cert, key }).on('stream', (stream) =>
+      stream.respond({ ':status': 200, 'grpc-status': status }, { endStream: true }),
+    );
+    t.teardown(() => server.close());
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  };
+  const [unauthenticated, unimplemented, stopped] = [await answering('16'), await answering('12'), '127.0.0.1:1'];
+  await t.resolves(refuseOldServers([unauthenticated, stopped], ca));
+  await t.rejects(refuseOldServers([unauthenticated, unimplemented, stopped], ca), {
+    code: 'SERVER_TOO_OLD',
+    message: /0\.1\.0 or older runs on 127\.0\.0\.1, and/,
+  });
 });

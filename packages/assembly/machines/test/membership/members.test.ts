@@ -198,7 +198,7 @@ t.test("withMembersLock serializes concurrent changes to the store's membership"
   t.strictSame([order, await listKeys(real)], [['first', 'second'], []]);
 });
 
-t.test('withMembersLock and a server of version 0.1.0 exclude each other', async (t) => {
+t.test('withMembersLock and a server of the previous version exclude each other', async (t) => {
   const [{ store }, clock, key] = [await storeWith('a'), createSteppedClock(), '/flotilla/members/lock'];
   const { id: lease } = await real.lease.grant({ ttlSeconds: 60 });
   // This transaction is the whole protocol of that version.

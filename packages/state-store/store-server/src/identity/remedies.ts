@@ -70,8 +70,7 @@ export function waitingRemedy(self: Self): string {
 
 export const upgradeRemedy =
   'An earlier version wrote this data directory, and its members cannot work with this version. Stop the other members ' +
-  'and start them with this version: the store serves again as soon as a majority of its voters runs it. Until then, ' +
-  `the earlier version can still open this directory. ${lostQuorumRemedy}`;
+  `and start them with this version: the store serves again as soon as a majority of its voters runs it. ${lostQuorumRemedy}`;
 
 export function describeData({ id, clusterId, revision, identity: { history, origin } }: Introduction): string {
   const who = `member ${id} of cluster ${clusterId}`;

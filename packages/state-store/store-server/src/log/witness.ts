@@ -40,7 +40,7 @@ export interface WitnessState {
 export interface Witness {
   /** The last state that was made durable. */
   readonly state: WitnessState;
-  /** The format of the data directory. A write keeps it, so that an earlier build can still open the directory. */
+  /** The format of the data directory. Only a finished migration raises it. */
   readonly format: number;
   /** Durably writes a new state. */
   write(state: WitnessState): Promise<void>;

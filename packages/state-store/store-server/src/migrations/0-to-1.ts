@@ -3,8 +3,8 @@
  * the member may not simply invent one. It starts unadmitted with an inherited origin instead, and the ordinary rules
  * of admission decide: a majority of the voters with that origin founds a history, unless a peer has another one.
  *
- * Until then the identity is kept in the folder `migrating/`, which earlier builds ignore. They can still run on the
- * directory. The identity reaches its real place only with a history, and the folder is removed afterwards.
+ * Until then the identity, with its promises to the peers, is kept in the folder `migrating/`, so a member that is never
+ * admitted leaves its data as it was. The identity reaches its real place with a history, and the folder is then removed.
  */
 import { join } from 'node:path';
 import { type Logger, type Randomness, errorCodeOf } from '@flotilla/base';
