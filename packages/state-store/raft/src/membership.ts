@@ -7,7 +7,7 @@
  *   overlap.
  * - The leader must also have committed an entry of its own term. The thesis needs this rule for changes that take
  *   effect when they are appended. In this variant safety does not depend on it, but it costs nothing (proof in
- *   docs/internals/track-record.md, model in test/change-rules.test.ts).
+ *   README.md, model in test/change-rules.test.ts).
  * - A member does not campaign until it has applied every conf change that it knows to be committed (`mayCampaign`).
  * - A log with two conf changes proves that the first is committed (`RaftLog.provenCommit`), even if a crash lost the
  *   commit index.

@@ -2,6 +2,8 @@
  * Commits a write in a single store transaction. If the object is still at the revision that the write was computed
  * from and all guards pass, the transaction applies the change. Otherwise it reads the current object, so that the
  * caller can retry or report why it failed.
+ *
+ * Never combine writes in one transaction: they would share a resourceVersion, so a resumed watch would miss some.
  */
 import { errorCodeOf } from '@flotilla/base';
 import type {

@@ -1,7 +1,8 @@
 /**
  * Implements timer coalescing. Periodic work is aligned to multiples of its period on the wall clock, so it runs at the
  * same moment in all processes, and on all machines whose clocks are synchronized. A server then wakes up once for all
- * of its clients and can batch their requests.
+ * of its clients and can batch their requests. An idle process has cold CPU caches, so each wake-up costs about a
+ * millisecond, and Node wakes up even for a canceled timer.
  */
 import { hostname } from 'node:os';
 import { crc32 } from '../crc32.ts';

@@ -229,6 +229,7 @@ export class History {
   clean({ name, takesTombstones }: SparsePage, isAlive: (record: RecordCursor) => boolean): void {
     const index = this.#indexOf(name);
     const page = this.#pages[index] as PageState;
+    // Even a page that counts as wholly dead is read, so that a wrong count can't lose data.
     const records = this.#resident(page);
     const kept: Uint8Array[] = [];
     let keptTombstones = 0;

@@ -1,7 +1,8 @@
 /**
  * Renews and expires leases. Only the leader tracks lease expiry; followers forward keep-alive and time-to-live
  * requests to it. No response depends on a clock alone: the leader responds only after a ReadIndex round that began
- * after the request arrived.
+ * after the request arrived. Otherwise a deposed leader could report a renewal while its successor gives the client's
+ * lock away.
  */
 import type { Clock, Logger } from '@flotilla/base';
 import { type Renewal, root, toRpcError } from '@flotilla/mvcc';
