@@ -1,6 +1,6 @@
-/** Tests the check that no public name disappears without an entry in the changelog. */
+/** Tests the check that no public name disappears by accident. */
 import t from 'tap';
-import { exportedNames, findUnannounced, namesOnPages } from './public-names.ts';
+import { compareNames, exportedNames, namesOnPages } from './public-names.ts';
 
 void t.test('namesOnPages finds commands, flags, variables, config keys and annotations', async (t) => {
   const pages = {
@@ -44,25 +44,30 @@ export interface Options {
 
 const [command, flag] = ['flotilla > flotilla up', 'flotilla up > --name'];
 const [type, member] = ['flotilla/store > Options = interface Options {}', 'Options > ttl = ttl?: number;'];
-const cases: Record<string, readonly [current: string[], changes: string, missing: string[]]> = {
-  'a new name needs no entry': [[command, flag, type, member, 'flotilla up > --new'], '', []],
-  'a removed flag needs an entry': [
+const all = [command, flag, type, member];
+const cases: Record<string, readonly [current: string[], changes: string[], unlisted: string[], needless: string[]]> = {
+  'a new name needs no entry': [[...all, 'flotilla up > --new'], ['# A comment.', ''], [], []],
+  'a removed flag needs an entry': [[command, type, member], [], [flag], []],
+  "another command's flag is not that entry": [
     [command, type, member],
-    '- `flotilla up` is faster.\n- `down --name` is gone.',
+    ['flotilla down > --name: gone'],
     [flag],
+    ['flotilla down > --name: gone'],
   ],
-  'a longer flag is not that entry': [[command, type, member], '- `up --name-prefix` is new.', [flag]],
-  'an entry names the flag and its command': [[command, type, member], '- `up --name` is now `--cluster`.', []],
-  'a removed command is reported without its flags': [[type, member], '', [command]],
-  'a changed type needs an entry': [
-    [command, flag, type, 'Options > ttl = ttl: number;'],
-    '- `ttl` is nice.',
-    [member],
+  'a longer flag is not that entry': [
+    [command, type, member],
+    [`${flag}-prefix: new`],
+    [flag],
+    [`${flag}-prefix: new`],
   ],
-  'an entry names the member and its type': [[command, flag, type], '- `Options.ttl` is gone.', []],
+  'an entry needs a reason': [[command, type, member], [flag], [flag], [flag]],
+  'an entry names the flag and its command': [[command, type, member], [`${flag}: it is now --cluster`], [], []],
+  'a removed command is reported without its flags': [[type, member], [], [command], []],
+  'a changed type needs an entry': [[command, flag, type, 'Options > ttl = ttl: number;'], [], [member], []],
+  'an entry names the member and its type': [[command, flag, type], ['Options > ttl: gone'], [], []],
+  'an entry for an unchanged name is reported': [all, ['Options > ttl: gone'], [], ['Options > ttl: gone']],
 };
-for (const [title, [current, changes, missing]] of Object.entries(cases))
-  void t.test(
-    title,
-    async (t) => void t.strictSame(findUnannounced([command, flag, type, member], { current, changes }), missing),
-  );
+for (const [title, [current, changes, unlisted, needless]] of Object.entries(cases))
+  void t.test(title, async (t) => {
+    t.strictSame(compareNames(all, { current, changes: changes.join('\n') }), { unlisted, needless });
+  });

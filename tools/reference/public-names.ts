@@ -1,6 +1,6 @@
 /**
- * Lists the names that users' programs and command lines rely on, and finds those that have disappeared without a word
- * in the changelog. The names come from the generated reference pages and from the package's type declarations.
+ * Lists the names that users' programs and command lines rely on, and finds those that have disappeared by
+ * accident. The names come from the generated reference pages and from the package's type declarations.
  */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -80,26 +80,26 @@ function readExports(file: string): ReadonlyMap<string, readonly string[]> {
 }
 
 /**
- * Returns the recorded names that are gone, or have another type, and that no entry of `changes` mentions. An entry must
- * have the name in a code span. For a flag or a member it must also have the command or the type.
- * @param changes the part of the changelog that is newer than the record
+ * Compares the recorded names that are gone, or have another type, with the list of intended changes.
+ * @param changes lines of the form `OWNER > NAME: REASON`, and comments that begin with `#`
+ * @returns the changed names that the list lacks, and the lines of the list that match no changed name
  */
-export function findUnannounced(
+export function compareNames(
   recorded: readonly PublicName[],
   { current, changes }: { readonly current: readonly PublicName[]; readonly changes: string },
-): readonly PublicName[] {
+): { readonly unlisted: readonly PublicName[]; readonly needless: readonly string[] } {
   const parse = (line: PublicName): readonly string[] => /^(.*?) > (.*?)(?: = |$)/.exec(line)?.slice(1) ?? [];
   const [present, presentNames] = [new Set(current), new Set(current.map((line) => parse(line)[1]))];
   const owners = new Set(recorded.map((line) => parse(line)[1]));
-  const entries = changes.split(/^(?=- |#)/m).map((entry) => ` ${entry.match(/`[^`]+`/g)?.join(' ')} `);
-  const mentions = (entry: string, name: string): boolean =>
-    new RegExp(`[^\\w-]${name.replace(/\W/g, '\\$&')}[^\\w-]`).test(entry);
-  return recorded.filter((line) => {
-    if (present.has(line)) return false;
-    const [owner = '', name = ''] = parse(line);
-    // If a whole command or type is gone, its own line is reported.
-    if (owners.has(owner) && !presentNames.has(owner)) return false;
-    const words = owners.has(owner) ? [owner.replace(/^flotilla /, ''), name] : [name];
-    return !entries.some((entry) => words.every((word) => mentions(entry, word)));
+  const changed = recorded.filter((line) => {
+    const [owner = ''] = parse(line);
+    // If a whole command or type is gone, only its own line counts.
+    return !present.has(line) && (!owners.has(owner) || presentNames.has(owner));
   });
+  const entries = changes.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
+  const explains = (entry: string, name: PublicName): boolean => entry.startsWith(`${parse(name).join(' > ')}: `);
+  return {
+    unlisted: changed.filter((name) => !entries.some((entry) => explains(entry, name))),
+    needless: entries.filter((entry) => !changed.some((name) => explains(entry, name))),
+  };
 }
