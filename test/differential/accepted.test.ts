@@ -115,7 +115,7 @@ t.test(
 );
 
 t.test(
-  'the tables of accepted differences from Kubernetes in docs/reference/divergence/accepted.md are valid and not empty',
+  'the tables of accepted differences from Kubernetes in test/differential/accepted.md are valid and not empty',
   async (t) => {
     for (const subject of ['requests', 'histories', 'pod life cycles'])
       t.ok(readPatterns(`Accepted differences in ${subject}`).length > 0, subject);

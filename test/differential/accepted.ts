@@ -1,5 +1,5 @@
 /**
- * The differences from Kubernetes that docs/reference/divergence/accepted.md accepts, and the checks that keep that
+ * The differences from Kubernetes that test/differential/accepted.md accepts, and the checks that keep that
  * list narrow: each pattern names a field or a message, is demonstrated in every run by a fixed test case (its
  * "witness"), and matches no more than its declared share of the random tests.
  */
@@ -50,7 +50,7 @@ function parseRow(row: string): Pattern {
     .map((cell) => cell.trim());
   const text = [kindsCell, differenceCell, onCell && `on ${onCell}`].filter(Boolean).join(' ');
   const invalid = (problem: string): Error =>
-    new Error(`docs/reference/divergence/accepted.md: the pattern ${text} ${problem}`);
+    new Error(`test/differential/accepted.md: the pattern ${text} ${problem}`);
   if (!/^\w+(?:, \w+)*$/u.test(kindsCell)) throw invalid('must list its kinds, or say "any"');
   const kinds = kindsCell.split(', ').flatMap((name) => kindGroups[name] ?? name);
   const [glob, ...others] = codeSpansIn(differenceCell);
@@ -77,7 +77,7 @@ function parseRow(row: string): Pattern {
  */
 export function parsePatterns(document: string, heading: string): readonly Pattern[] {
   const section = document.split(/^#+ /mu).find((text) => text.startsWith(`${heading}\n`));
-  if (section === undefined) throw new Error(`docs/reference/divergence/accepted.md has no section "${heading}"`);
+  if (section === undefined) throw new Error(`test/differential/accepted.md has no section "${heading}"`);
   return section
     .split('\n')
     .filter((line) => line.startsWith('|') && !/^\| (?:kinds |-)/u.test(line))
@@ -85,10 +85,7 @@ export function parsePatterns(document: string, heading: string): readonly Patte
 }
 
 export function readPatterns(heading: string): readonly Pattern[] {
-  return parsePatterns(
-    readFileSync(new URL('../../docs/reference/divergence/accepted.md', import.meta.url), 'utf8'),
-    heading,
-  );
+  return parsePatterns(readFileSync(new URL('../../test/differential/accepted.md', import.meta.url), 'utf8'), heading);
 }
 
 /**
@@ -147,7 +144,7 @@ export function createTally(patterns: readonly Pattern[]): Tally {
         .filter(({ isWitnessed }) => !isWitnessed)
         .map(
           ({ pattern }) =>
-            `No witness matches the pattern ${pattern.text}: delete it from docs/reference/divergence/accepted.md, or add a witness.`,
+            `No witness matches the pattern ${pattern.text}: delete it from test/differential/accepted.md, or add a witness.`,
         ),
     describeExcesses: (sampleSize) =>
       rows.flatMap(({ pattern, stepsByCase }) => {

@@ -1,4 +1,4 @@
-/** The fixed histories, which also demonstrate the differences that docs/reference/divergence/accepted.md accepts. */
+/** The fixed histories, which also demonstrate the differences that test/differential/accepted.md accepts. */
 import { type History, compose } from './history.ts';
 
 const up = compose('up -d');

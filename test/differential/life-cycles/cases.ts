@@ -35,7 +35,7 @@ export const cases: Readonly<Record<string, LifeCycle>> = {
   },
 };
 
-/** These life cycles demonstrate the differences that docs/reference/divergence/accepted.md accepts. */
+/** These life cycles demonstrate the differences that test/differential/accepted.md accepts. */
 export const witnesses: Readonly<Record<string, LifeCycle>> = {
   'the new image of an OnFailure container is absent': {
     restartPolicy: 'OnFailure',

@@ -78,7 +78,7 @@ function listObservations({ pod: { spec, status }, journal }: Snapshot): readonl
 
 export interface Difference {
   readonly path: string;
-  /** The difference in the form that the patterns of docs/reference/divergence/accepted.md match. */
+  /** The difference in the form that the patterns of test/differential/accepted.md match. */
   readonly difference: string;
 }
 

@@ -73,7 +73,7 @@ export async function drawCase({ seed, seeds, writes, published, send }: CaseSou
   }
   for (let left = writes; left > 0 && stored(); left--) await change(stored() as JsonObject);
   // Scaling is the last change in a test case, because afterwards the two servers usually have different
-  // `managedFields` (see docs/reference/divergence/accepted.md).
+  // `managedFields` (see test/differential/accepted.md).
   if (stored() && subresources.includes('scale') && chance(0.5)) await scale();
   if (life === 'own')
     await writer.delete(pick([{}, { propagationPolicy: pick(['Orphan', 'Foreground']) }, { gracePeriodSeconds: 0 }]));

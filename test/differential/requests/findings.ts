@@ -133,5 +133,5 @@ export function describeFindings({ findings }: Outcome, status: Finding['status'
 
 export function formatSummary({ requests, witnessRequests, succeeded, failed, accepted, findings }: Outcome): string {
   const signatures = [...findings.values()].filter(({ status }) => status === 'failure').length;
-  return `${witnessRequests} requests of witnesses and ${requests} random ones, of which ${succeeded} were successful: ${failed} differ (${signatures} signatures), and ${accepted} as docs/reference/divergence/accepted.md accepts`;
+  return `${witnessRequests} requests of witnesses and ${requests} random ones, of which ${succeeded} were successful: ${failed} differ (${signatures} signatures), and ${accepted} as test/differential/accepted.md accepts`;
 }

@@ -28,11 +28,7 @@ void t.test(
     const send = await startOurServer(t, seeds);
     const outcome = await compareCases({ cases: realCases(t, { seed, seeds, ...selection }), send, requests: 100_000 });
     t.comment(`SEED=${seed}: ${formatSummary(outcome)}`);
-    t.same(
-      describeFindings(outcome, 'failure'),
-      [],
-      'no difference but those in docs/reference/divergence/accepted.md',
-    );
+    t.same(describeFindings(outcome, 'failure'), [], 'no difference but those in test/differential/accepted.md');
     t.same(outcome.tally.describeUnwitnessed(), [], 'every accepted difference still exists');
     t.same(outcome.tally.describeExcesses(outcome.requests), [], 'no accepted difference exceeds its share');
     t.ok(outcome.succeeded > outcome.requests / 2, 'most requests are valid');

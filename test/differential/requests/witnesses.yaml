@@ -1,4 +1,4 @@
-# Fixed cases that every run sends. Each pattern of docs/reference/divergence/accepted.md must match a difference in one of them.
+# Fixed cases that every run sends. Each pattern of test/differential/accepted.md must match a difference in one of them.
 #
 # The key names an object of seeds.yaml: `Service 3` is the third Service there. Each line is a request, written as the tool prints it. It may
 # also name a version, and `force` or a directive of strategic merge patches: `apply status by two in v2 with force: EDIT; EDIT`. `get` reads a
