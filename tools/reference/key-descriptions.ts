@@ -58,7 +58,7 @@ export const clusterConfigDescriptions: KeyDescriptions = {
   dns: 'The number of cluster DNS servers. Only the runtime `sandbox` uses them.',
   kubelets: 'The nodes. Each node runs a kubelet and a Service proxy.',
   'kubelets[].name': ['The name of the node.', '`node-N` for the Nth node'],
-  'kubelets[].port': ["The port of the node's kubelet.", allocatedPort],
+  'kubelets[].port': ["The port of the node's kubelet.", `10250 in the sandbox, and otherwise ${allocatedPort}`],
   'kubelets[].labels': 'The labels of the node.',
   'kubelets[].taints': 'The taints of the node. A taint is a mapping, or a string such as `gpu=true:NoSchedule`.',
   'kubelets[].taints[].key': 'The key of the taint.',
@@ -135,7 +135,8 @@ export const machineConfigDescriptions: KeyDescriptions = {
 };
 
 export const registriesDescriptions: KeyDescriptions = {
-  'mirrors.HOST.rewrite': "Maps a regular expression for a repository's name to its name at the mirror, in Go's syntax",
+  'mirrors.HOST.rewrite':
+    "Maps a regular expression for a repository's name to its name at the mirror, in Go's syntax.",
   'mirrors.HOST.endpoint':
     'The list of URLs that are tried in order before the registry itself. The `HOST` `*` matches every registry without an entry.',
   'configs.HOST.auth.username': 'The user name for the registry.',

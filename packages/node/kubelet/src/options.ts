@@ -208,7 +208,7 @@ export const kubeletOptions = {
     placeholder: 'PID',
     help:
       'PID 1 of the cluster namespaces in which `flotilla up` runs this kubelet. Without it the kubelet creates ' +
-      'its own namespaces, and its pods stop with it',
+      'its own namespaces',
   },
   'cluster-dns': {
     kind: 'list',
