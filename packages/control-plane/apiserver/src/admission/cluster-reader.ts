@@ -69,9 +69,9 @@ export function clusterReaders(
    * @param readings collects the cache lookups, so that they can be checked for stale data if admission rejects the
    *   request. Without it, `hasNone` always returns false, because its result could not be rechecked.
    */
-  const readerOf = (cacheFor: (kind: Kind) => Promise<KindCache>, readings?: Reading[]): ClusterReader => {
+  const readerOf = (cacheFor: typeof current, signal: AbortSignal, readings?: Reading[]): ClusterReader => {
     const read = async <T extends KubeObject>(kind: Kind, look: Look): Promise<readonly T[]> => {
-      const versions = look(await cacheFor(kind));
+      const versions = look(await cacheFor(kind, signal));
       readings?.push({ kind, look, versions });
       // The cast is safe because the cache of a kind holds only objects of that kind.
       return versions.map((version) => versionToObject(version) as T);
@@ -91,6 +91,7 @@ export function clusterReaders(
           cache.size === 0 ? [] : cache.list(collectionPrefix({ kind, namespace }), () => true),
         );
       },
+      awaitParameters: () => revocations.pending('parameters', signal),
       hasNone(kind) {
         const cache = cacheOf({ kind });
         if (!readings || cache.size > 0 || !isCurrent(cache, kind)) return false;
@@ -111,20 +112,20 @@ export function clusterReaders(
       written.set(kind.resource, Math.max(write.revision, lastWrite(kind)));
       revocations.record(write);
     },
-    open: (signal) => readerOf((kind) => current(kind, signal)),
+    open: (signal) => readerOf(current, signal),
     async decide(signal, decision) {
       const behind = revocations.pending('admission', signal);
       if (behind) await behind;
       const readings: Reading[] = [];
       try {
-        return await decision(readerOf((kind) => current(kind, signal), readings));
+        return await decision(readerOf(current, signal, readings));
       } catch (error) {
         if (!(error instanceof ApiError)) throw error;
         const areOld = await Promise.all(readings.map((reading) => isOld(reading, signal)));
         if (!areOld.includes(true)) throw error;
         // The rejection was based on stale data, so `decision` runs again. This time every read waits for the latest
         // state, because the second run may read kinds that the first did not.
-        return await decision(readerOf((kind) => newest(kind, signal)));
+        return await decision(readerOf(newest, signal));
       }
     },
   };

@@ -106,6 +106,11 @@ export interface ClusterReader {
    */
   hasNone(kind: Kind): boolean;
   /**
+   * Waits until the caches have every write that a process of this server has acknowledged.
+   * @throws ApiError ServerTimeout if the caches don't catch up in time
+   */
+  awaitParameters(): Promise<void> | undefined;
+  /**
    * True if `list` returns static manifests instead of stored objects. Those can't block their own removal, so they also
    * apply to the API's webhook configurations and policies.
    */

@@ -12,8 +12,11 @@ import type { Marks } from '../processes/shared-marks.ts';
 import { catchUpMaxMs } from './freshness.ts';
 import type { KindCaches } from './kind-caches.ts';
 
-/** A decision waits only for the writes of its own topic, so that the deletion of pods doesn't delay every request. */
-const topics = ['roles', 'credentials', 'admission'] as const;
+/**
+ * A decision waits only for the writes of its own topic, so that the deletion of pods doesn't delay every request. Every
+ * write also belongs to `parameters`, because an admission policy can take any object, with its status, as a parameter.
+ */
+const topics = ['roles', 'credentials', 'admission', 'parameters'] as const;
 export type Topic = (typeof topics)[number];
 
 export interface AcknowledgedWrite {
@@ -80,6 +83,7 @@ export function trackRevocations({ marks, storeWatch, caches }: Sources): Revoca
     record(write) {
       const topic = topicOf(write);
       if (topic) marks.raise(topics.indexOf(topic), write.revision);
+      marks.raise(topics.indexOf('parameters'), write.revision);
     },
     pending(topic, signal, indexed = []) {
       const revision = marks.read(topics.indexOf(topic));

@@ -11,7 +11,7 @@ import { trackRevocations } from '../../dist/cache/revocations.js';
 import { SharedMarks } from '../../dist/processes/shared-marks.js';
 import { type Response, restClient, startCluster } from '../support/cluster.ts';
 import { cuttable } from '../support/cut.ts';
-import { pod, pods } from '../support/objects.ts';
+import { configMap, configMaps, pod, pods } from '../support/objects.ts';
 
 const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
 const signingKey = privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
@@ -65,6 +65,27 @@ async function issueToken(name: string, spec: object = {}) {
   return useToken((JSON.parse(text) as { status: { token: string } }).status.token);
 }
 
+/** Binds a policy for the pod `name` to a ConfigMap, whose change is the revocation. */
+async function restrictByParameter(name: 'validating' | 'mutating', rules: object, binding = {}): Promise<Access> {
+  const client = cluster.client(cluster.admin, lagging);
+  const [path, metadata] = [`/apis/admissionregistration.k8s.io/v1/${name}admission`, { name }];
+  const resourceRules = [
+    { apiGroups: [''], apiVersions: ['v1'], operations: ['CREATE'], resources: ['pods'], resourceNames: [name] },
+  ];
+  const paramKind = { apiVersion: 'v1', kind: 'ConfigMap' };
+  const paramRef = { name, namespace: 'default', parameterNotFoundAction: 'Deny' };
+  await admin.create(configMaps, configMap(name, { allow: 'yes' }));
+  await admin.create(`${path}policies`, {
+    metadata,
+    spec: { paramKind, matchConstraints: { resourceRules }, ...rules },
+  });
+  await admin.create(`${path}policybindings`, { metadata, spec: { policyName: name, paramRef, ...binding } });
+  return {
+    use: () => client.create(`${pods}?dryRun=All`, pod(name)),
+    revoke: () => admin.patch(`${configMaps}/${name}`, { data: { allow: 'no' } }),
+  };
+}
+
 const cases: Readonly<Record<string, () => Promise<Access>>> = {
   'a deleted RoleBinding': async () => ({
     use: await grantRole('ann'),
@@ -102,7 +123,15 @@ const cases: Readonly<Record<string, () => Promise<Access>>> = {
   'a new admission policy': async () => {
     const client = cluster.client(cluster.admin, lagging);
     const [path, metadata] = ['/apis/admissionregistration.k8s.io/v1/validatingadmission', { name: 'no-pods' }];
-    const resourceRules = [{ apiGroups: [''], apiVersions: ['v1'], operations: ['CREATE'], resources: ['pods'] }];
+    const resourceRules = [
+      {
+        apiGroups: [''],
+        apiVersions: ['v1'],
+        operations: ['CREATE'],
+        resources: ['pods'],
+        resourceNames: ['unwanted'],
+      },
+    ];
     const validations = [{ expression: 'false', reason: 'Forbidden' }];
     await admin.create(`${path}policies`, { metadata, spec: { matchConstraints: { resourceRules }, validations } });
     const spec = { policyName: metadata.name, validationActions: ['Deny'] };
@@ -110,6 +139,21 @@ const cases: Readonly<Record<string, () => Promise<Access>>> = {
       use: () => client.create(`${pods}?dryRun=All`, pod('unwanted')),
       revoke: () => admin.create(`${path}policybindings`, { metadata, spec }),
     };
+  },
+  'a changed parameter of a validating policy': () =>
+    restrictByParameter(
+      'validating',
+      { validations: [{ expression: "params.data.allow == 'yes'", reason: 'Forbidden' }] },
+      { validationActions: ['Deny'] },
+    ),
+  'a changed parameter of a mutating policy': () => {
+    // The mutation asks for a RuntimeClass that does not exist, which is forbidden.
+    const expression = "Object{ spec: Object.spec{ runtimeClassName: 'missing' } }";
+    return restrictByParameter('mutating', {
+      reinvocationPolicy: 'Never',
+      matchConditions: [{ name: 'restricted', expression: "params.data.allow != 'yes'" }],
+      mutations: [{ patchType: 'ApplyConfiguration', applyConfiguration: { expression } }],
+    });
   },
 };
 

@@ -40,6 +40,7 @@ function readerOf(objects: readonly KubeObject[]): ClusterReader {
   return {
     list: (kind, namespace) => Promise.resolve(list(kind, namespace)),
     hasNone: (kind) => list(kind).length === 0,
+    awaitParameters: () => undefined,
     get: (kind, name, namespace) =>
       Promise.resolve(list(kind, namespace).findLast(({ metadata }) => metadata.name === name)),
   };

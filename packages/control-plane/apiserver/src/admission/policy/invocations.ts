@@ -92,6 +92,8 @@ async function invoked<P extends Policy, B extends Binding>(
 ): Promise<Invocation<P, B>> {
   const { paramRef } = binding.spec;
   if (!paramKind || !paramRef) return { policy, binding, kind, params: [undefined] };
+  // A timeout must fail the request even if the policy ignores its own failures.
+  await where.cluster.awaitParameters();
   try {
     return { policy, binding, kind, params: await paramsOf(paramKind, paramRef, where) };
   } catch (error) {

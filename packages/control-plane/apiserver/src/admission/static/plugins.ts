@@ -45,6 +45,7 @@ function staticReader({ objects }: StaticManifests, cluster: ClusterReader): Clu
     get: (kind, name, namespace) => cluster.get(kind, name, namespace),
     list: <T extends KubeObject>({ kind }: Kind<T>) =>
       Promise.resolve(objects.filter((one) => one.kind === kind) as T[]),
+    awaitParameters: () => cluster.awaitParameters(),
     hasNone: () => false,
   };
 }
