@@ -5,7 +5,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { type Status, microTimestamp, parseJson } from '@flotilla/api';
-import { type Clock, isRecord, stringifyExactJson } from '@flotilla/base';
+import { type Clock, errorMessageOf, isRecord, stringifyExactJson } from '@flotilla/base';
 import type { Attributes } from '../request/attributes.ts';
 import type { User } from '../request/user.ts';
 import type { AuditLog } from './log-file.ts';
@@ -38,7 +38,7 @@ export interface AuditedRequest {
   /** Records that the headers of a streaming response were sent (the stage `ResponseStarted`). */
   started(code: number): void;
   /**
-   * Writes the final audit event of the request.
+   * Writes the final audit event of the request. Calls after the first are ignored.
    * @param failure the Status that was returned, if the request failed.
    */
   complete(code: number, failure?: Status): void;
@@ -72,6 +72,7 @@ export function createAuditor(policy: AuditPolicy, log: AuditLog, clock: Clock):
       let impersonatedUser: object | undefined;
       let requestObject: unknown;
       let responseObject: unknown;
+      let isComplete = false;
       const write = (stage: AuditStage, responseStatus?: object): void => {
         if (omitStages.includes(stage)) return;
         const event = {
@@ -86,7 +87,11 @@ export function createAuditor(policy: AuditPolicy, log: AuditLog, clock: Clock):
           stageTimestamp: microTimestamp(clock.wallMs()),
           ...(Object.keys(annotations).length > 0 && { annotations }),
         };
-        log.write(`${stringifyExactJson(event)}\n`);
+        try {
+          log.write(`${stringifyExactJson(event)}\n`);
+        } catch (error) {
+          log.reportLoss(errorMessageOf(error));
+        }
       };
       const shown = (object: unknown): unknown => (omitManagedFields ? withoutManagedFields(object) : object);
 
@@ -109,6 +114,8 @@ export function createAuditor(policy: AuditPolicy, log: AuditLog, clock: Clock):
         },
         started: (code) => write('ResponseStarted', { metadata: {}, code }),
         complete(code, failure) {
+          if (isComplete) return;
+          isComplete = true;
           if (failure?.reason === 'Forbidden') annotations[decisionKey] ??= 'forbid';
           const { status, message, reason } = failure ?? {};
           // As in Kubernetes, a failed authentication has one event, at the stage ResponseStarted.

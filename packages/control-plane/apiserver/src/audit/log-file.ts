@@ -1,30 +1,43 @@
 /**
- * Writes the audit log, with one line for each event. Events are written in batches in the background. An event is
- * either written, or its loss is logged and counted.
+ * Writes the audit log, with one line for each event. An event is either written, or its loss is logged and counted. The
+ * write is synchronous, so a process that is killed after a response has already written that response's event.
  *
- * Each process of an API server appends its own batches to the file, so that none depends on another's health. The
- * primary is the log's _owner_: it alone rotates the file, and it alone writes to a pipe, where batches could interleave.
+ * Each process of an API server appends its own events to the file, so that none depends on another's health. The
+ * primary is the log's _owner_: it alone rotates the file, and it alone writes to a pipe, where lines could interleave.
+ * It also counts the losses of all processes, so that the count outlives a worker.
  */
-import { type FileHandle, mkdir, open } from 'node:fs/promises';
+import { closeSync, fstatSync, mkdirSync, open, openSync, statSync, writeSync } from 'node:fs';
+import { mkdir } from 'node:fs/promises';
+import { Socket } from 'node:net';
 import { dirname } from 'node:path';
 import process from 'node:process';
-import { type Clock, type Logger, OperatingError, type Timer, errorMessageOf, markHandled } from '@flotilla/base';
+import type { Writable } from 'node:stream';
+import { promisify } from 'node:util';
+import {
+  type Clock,
+  type Logger,
+  OperatingError,
+  type Timer,
+  createLock,
+  errorMessageOf,
+  markHandled,
+} from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
-import { type AuditLogOptions, setAside } from './rotation.ts';
+import { type AuditLogOptions, setAside, tidyBackups } from './rotation.ts';
 
 export interface AuditLogOwner {
-  /** Resolves when the lines are written. */
-  writeBatch(lines: string): Promise<void>;
+  /** Resolves when the line is written to the log's pipe. */
+  writeToPipe(line: string): Promise<void>;
   /** Rotates the file if it has reached its maximum size. */
   rotate(): Promise<void>;
+  countLoss(): void;
 }
 
 export interface AuditLog extends AuditLogOwner {
   write(line: string): void;
-  /** Writes the buffered events. */
-  flush(): Promise<void>;
-  reportLoss(events: number, reason: string): void;
-  /** Writes the buffered events and closes the file. */
+  /** Logs and counts the loss of one event. */
+  reportLoss(reason: string): void;
+  /** Waits for the events that a pipe has not yet taken, and for a rotation. */
   close(): Promise<void>;
 }
 
@@ -34,13 +47,14 @@ export interface AuditLogContext {
   readonly metrics: Metrics;
   /** Default: this process owns the log. */
   readonly owner?: AuditLogOwner | undefined;
-  /** Resolves when the other processes have finished the batches that they are writing. */
+  /** Resolves when the other processes have finished the lines that they are writing. */
   readonly awaitWriters?: (() => Promise<void>) | undefined;
 }
 
-const gatherMs = 20;
-/** Maximum size of the buffered events. Further events are dropped. */
+/** Maximum size of the events that wait for the reader of a pipe. Further events are dropped. */
 const waitingMaxBytes = 64 * 1024 * 1024;
+/** After a loss or a failed rotation, the next one is logged no sooner than this. */
+const quietMs = 1_000;
 
 /**
  * Checks that the audit log file can be opened for writing, so that the API server does not start without its
@@ -49,7 +63,7 @@ const waitingMaxBytes = 64 * 1024 * 1024;
  */
 export async function checkAuditLog({ path }: AuditLogOptions): Promise<void> {
   try {
-    if (path !== '-') await (await openFile(path)).close();
+    if (path !== '-') closeSync(await openForAppending(path));
   } catch (error) {
     throw new OperatingError('INVALID_OPTIONS', `cannot write the audit log: ${errorMessageOf(error)}`, {
       cause: error,
@@ -58,7 +72,7 @@ export async function checkAuditLog({ path }: AuditLogOptions): Promise<void> {
 }
 
 export function openAuditLog(options: AuditLogOptions, context: AuditLogContext): AuditLog {
-  const { clock, logger, metrics } = context;
+  const { metrics, owner } = context;
   const generated = metrics
     .counter({ name: 'apiserver_audit_event_total', help: 'Audit events that were generated.' })
     .with();
@@ -66,124 +80,187 @@ export function openAuditLog(options: AuditLogOptions, context: AuditLogContext)
     .counter({ name: 'apiserver_audit_error_total', help: 'Audit events that were lost.', labels: ['plugin'] })
     .with('log');
   const file = new LogFile(options, context);
-  let waiting: string[] = [];
-  let waitingBytes = 0;
-  let dropped = 0;
-  let timer: Timer | undefined;
-
-  const logLoss = (events: number, reason: string): void => logger.error('audit events were lost', { events, reason });
-  const reportLoss = (events: number, reason: string): void => {
-    failed.add(events);
-    logLoss(events, reason);
+  const pipe = isPipe(options.path) ? new LogPipe(options.path, owner) : undefined;
+  const losses = createLossLog(context);
+  const countLoss = (): void => (owner ? owner.countLoss() : failed.add());
+  const reportLoss = (reason: string): void => {
+    countLoss();
+    losses.add(reason);
   };
-  const writeWaiting = async (): Promise<void> => {
-    const lines = waiting;
-    [waiting, waitingBytes] = [[], 0];
-    if (lines.length === 0) return;
-    await file.append(lines.join('')).catch((error: unknown) => reportLoss(lines.length, errorMessageOf(error)));
-  };
-  let writing: Promise<void> = Promise.resolve();
-  const inTurn = (step: () => Promise<void>): Promise<void> => {
-    const done = writing.then(step);
-    // The caller gets the error, and the next step runs in any case.
-    writing = done.catch(() => undefined);
-    return done;
-  };
-  const flush = (): Promise<void> => {
-    timer?.cancel();
-    timer = undefined;
-    // This doesn't wait for its turn, because the write that blocks the buffer may never end.
-    if (dropped > 0) logLoss(dropped, 'the buffer is full');
-    dropped = 0;
-    return inTurn(writeWaiting);
-  };
-
+  const onError = (error: unknown): void => reportLoss(errorMessageOf(error));
   return {
     write(line) {
       generated.add();
-      if (waitingBytes + line.length > waitingMaxBytes) {
-        dropped++;
-        failed.add();
-      } else {
-        waiting.push(line);
-        waitingBytes += line.length;
+      try {
+        if (pipe) pipe.write(line).catch(onError);
+        else file.append(line);
+      } catch (error) {
+        onError(error);
       }
-      timer ??= clock.after(dropped > 0 ? 1_000 : gatherMs, () => void flush());
     },
-    flush,
+    countLoss,
     reportLoss,
-    writeBatch: (lines) => inTurn(() => file.append(lines)),
-    rotate: () => inTurn(() => file.append('')),
-    close: () => flush().then(() => file.close()),
+    writeToPipe: async (line) => await pipe?.write(line),
+    rotate: async () => file.append(''),
+    async close() {
+      await (pipe ?? file).close();
+      losses.close();
+    },
   };
 }
 
-/** The file is opened for each batch, so that a batch follows a rotation, also one by a program such as logrotate. */
+/** Logs a loss at once, and sums up those that follow within `quietMs`. */
+function createLossLog({ clock, logger }: AuditLogContext): { add(reason: string): void; close(): void } {
+  const unlogged = new Map<string, number>();
+  let quiet: Timer | undefined;
+  const log = (): void => {
+    quiet = unlogged.size > 0 ? clock.after(quietMs, log, { unref: true }) : undefined;
+    for (const [reason, events] of unlogged) logger.error('audit events were lost', { events, reason });
+    unlogged.clear();
+  };
+  return {
+    add(reason) {
+      unlogged.set(reason, (unlogged.get(reason) ?? 0) + 1);
+      if (!quiet) log();
+    },
+    close() {
+      quiet?.cancel();
+      log();
+      quiet?.cancel();
+    },
+  };
+}
+
+/** The file is opened for each event, so that an event follows a rotation, also one by a program such as logrotate. */
 class LogFile {
   readonly #options: AuditLogOptions;
   readonly #context: AuditLogContext;
-  /** A named pipe or a device stays open, because its reader would otherwise see the end of the log. */
-  #pipe: FileHandle | undefined;
+  readonly #backupsLock = createLock();
+  #nextRotationMs = -Infinity;
+  #isOwnerAsked = false;
 
   constructor(options: AuditLogOptions, context: AuditLogContext) {
     this.#options = options;
     this.#context = context;
   }
 
-  async append(lines: string, { mayRotate = true } = {}): Promise<void> {
+  append(line: string, { mayRotate = true } = {}): void {
     const { path, maxSizeBytes } = this.#options;
-    const { owner } = this.#context;
-    if (path === '-') return this.#writeToPipe(lines, writeToStandardOutput);
-    const bytes = Buffer.from(lines);
-    const handle = this.#pipe ?? (await openFile(path));
+    const bytes = Buffer.from(line);
+    const descriptor = openFile(path);
     try {
-      const stats = await handle.stat();
-      if (!stats.isFile()) this.#pipe = handle;
-      if (this.#pipe) return await this.#writeToPipe(lines, () => writeWhole(handle, bytes));
-      const isFull = maxSizeBytes > 0 && stats.size + bytes.length > maxSizeBytes;
-      if (isFull && mayRotate && !owner && stats.size > 0 && (await this.#rotate()))
-        return await this.append(lines, { mayRotate: false });
-      await writeWhole(handle, bytes);
-      if (isFull && owner) markHandled(owner.rotate());
-      if ((await handle.stat()).nlink === 0) throw new Error(`${path} was removed during the write`);
+      const { size } = fstatSync(descriptor);
+      const isFull = maxSizeBytes > 0 && size > 0 && size + bytes.length > maxSizeBytes;
+      if (isFull && mayRotate && !this.#context.owner && this.#rotate()) return this.append(line, { mayRotate: false });
+      // A line takes one system call unless the disk is full, so another process's line can't land inside it.
+      for (let offset = 0; offset < bytes.length;) offset += writeSync(descriptor, bytes, offset);
+      if (isFull) this.#askOwnerToRotate();
+      if (fstatSync(descriptor).nlink === 0) throw new Error(`${path} was removed during the write`);
     } finally {
-      if (!this.#pipe) await handle.close();
+      closeSync(descriptor);
+    }
+  }
+
+  close(): Promise<void> {
+    return this.#backupsLock(() => undefined);
+  }
+
+  #askOwnerToRotate(): void {
+    const { owner } = this.#context;
+    if (!owner || this.#isOwnerAsked) return;
+    this.#isOwnerAsked = true;
+    markHandled(owner.rotate().finally(() => (this.#isOwnerAsked = false)));
+  }
+
+  /** Returns false if the rotation fails, because a file that is too large is better than lost events. */
+  #rotate(): boolean {
+    const { clock, logger, awaitWriters } = this.#context;
+    const onError = (error: unknown): void =>
+      logger.error('failed to rotate the audit log', { error: errorMessageOf(error) });
+    if (clock.monotonicMs() < this.#nextRotationMs) return false;
+    try {
+      const nowMs = clock.wallMs();
+      const aside = setAside(this.#options, nowMs);
+      this.#backupsLock(() => tidyBackups(this.#options, { aside, nowMs, awaitWriters })).catch(onError);
+      return true;
+    } catch (error) {
+      this.#nextRotationMs = clock.monotonicMs() + quietMs;
+      onError(error);
+      return false;
+    }
+  }
+}
+
+/**
+ * Standard output or a named pipe, which stays open because its reader would otherwise see the end of the log. A stream
+ * writes synchronously while the pipe has room, and buffers the rest.
+ */
+class LogPipe {
+  readonly #path: string;
+  readonly #owner: AuditLogOwner | undefined;
+  readonly #writes = new Set<Promise<void>>();
+  #waitingBytes = 0;
+  #stream: Writable | Promise<Writable> | undefined;
+
+  constructor(path: string, owner: AuditLogOwner | undefined) {
+    this.#path = path;
+    this.#owner = owner;
+    if (path === '-') this.#stream = process.stdout;
+  }
+
+  async write(line: string): Promise<void> {
+    if (this.#waitingBytes + line.length > waitingMaxBytes) throw new Error('the buffer is full');
+    // A worker writes to the pipe itself only if the primary fails to, as when it has exited.
+    const written = this.#owner?.writeToPipe(line).catch(() => this.#send(line)) ?? this.#send(line);
+    this.#waitingBytes += line.length;
+    this.#writes.add(written);
+    try {
+      await written;
+    } finally {
+      this.#waitingBytes -= line.length;
+      this.#writes.delete(written);
     }
   }
 
   async close(): Promise<void> {
-    await this.#pipe?.close();
-    this.#pipe = undefined;
+    await Promise.allSettled(this.#writes);
+    if (this.#path !== '-') (await this.#stream)?.destroy();
   }
 
-  /** Resolves to false if the rotation fails, because a file that is too large is better than lost events. */
-  async #rotate(): Promise<boolean> {
-    const { clock, logger, awaitWriters } = this.#context;
+  async #send(line: string): Promise<void> {
+    this.#stream ??= this.#open();
+    const stream = this.#stream instanceof Promise ? await this.#stream : this.#stream;
+    await new Promise<void>((resolve, reject) => stream.write(line, (error) => (error ? reject(error) : resolve())));
+  }
+
+  /** Waits for a reader. After an error, such as the reader's exit, the next event opens the pipe again. */
+  async #open(): Promise<Writable> {
+    const forget = (): void => (this.#stream = undefined);
     try {
-      await setAside(this.#options, clock.wallMs(), awaitWriters);
-      return true;
+      const fd = await openForAppending(this.#path);
+      return (this.#stream = new Socket({ fd, readable: false }).on('error', forget));
     } catch (error) {
-      logger.error('failed to rotate the audit log', { error: errorMessageOf(error) });
-      return false;
+      forget();
+      throw error;
     }
   }
+}
 
-  /** A worker writes to the pipe itself only if the primary fails to, as when it has exited. */
-  #writeToPipe(lines: string, write: (lines: string) => Promise<void>): Promise<void> {
-    return this.#context.owner?.writeBatch(lines).catch(() => write(lines)) ?? write(lines);
+function isPipe(path: string): boolean {
+  return path === '-' || statSync(path, { throwIfNoEntry: false })?.isFIFO() === true;
+}
+
+function openFile(path: string): number {
+  try {
+    return openSync(path, 'a', 0o600);
+  } catch {
+    mkdirSync(dirname(path), { recursive: true });
+    return openSync(path, 'a', 0o600);
   }
 }
 
-function writeToStandardOutput(lines: string): Promise<void> {
-  return new Promise((resolve, reject) => process.stdout.write(lines, (error) => (error ? reject(error) : resolve())));
-}
-
-/** Unlike `appendFile`, this makes one system call, so that another process's batch can't land inside a line. */
-async function writeWhole(handle: FileHandle, bytes: Buffer): Promise<void> {
-  for (let offset = 0; offset < bytes.length;) offset += (await handle.write(bytes, offset)).bytesWritten;
-}
-
-async function openFile(path: string): Promise<FileHandle> {
+/** Unlike `openFile`, this doesn't block the process while a named pipe has no reader. */
+async function openForAppending(path: string): Promise<number> {
   await mkdir(dirname(path), { recursive: true });
-  return open(path, 'a', 0o600);
+  return await promisify(open)(path, 'a', 0o600);
 }

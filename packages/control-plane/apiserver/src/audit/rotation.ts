@@ -1,7 +1,7 @@
 /** Rotates the audit log file: renames it with a timestamp, compresses it, and removes old files. */
-import { createReadStream, createWriteStream, existsSync } from 'node:fs';
-import { readdir, rename, rm, stat } from 'node:fs/promises';
-import { basename, dirname, extname, join } from 'node:path';
+import { createReadStream, createWriteStream, existsSync, renameSync } from 'node:fs';
+import { readdir, rm, stat } from 'node:fs/promises';
+import { basename, dirname, extname, join, parse } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 
@@ -20,26 +20,32 @@ export interface AuditLogOptions {
 
 const timeInName = /\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}/u;
 
-/**
- * Rotates the log file and removes old rotated files. For example, `audit.log` is renamed to
- * `audit-2026-01-31T12-00-00.000.log`.
- * @param awaitWriters resolves when no other process appends to the renamed file any more
- */
-export async function setAside(
-  options: AuditLogOptions,
-  nowMs: number,
-  awaitWriters?: () => Promise<void>,
-): Promise<void> {
+/** Renames the log file, for example `audit.log` to `audit-2026-01-31T12-00-00.000.log`, and returns its new path. */
+export function setAside({ path }: AuditLogOptions, nowMs: number): string {
+  const { dir, name, ext } = parse(path);
+  const nameAt = (ms: number): string =>
+    join(dir, `${name}-${new Date(ms).toISOString().replaceAll(':', '-').replace('Z', '')}${ext}`);
+  let unusedMs = nowMs;
+  while (existsSync(nameAt(unusedMs)) || existsSync(`${nameAt(unusedMs)}.gz`)) unusedMs++;
+  renameSync(path, nameAt(unusedMs));
+  return nameAt(unusedMs);
+}
+
+interface Rotation {
+  /** The path of the renamed file. */
+  readonly aside: string;
+  readonly nowMs: number;
+  /** Resolves when no other process appends to the renamed file any more. */
+  readonly awaitWriters: (() => Promise<void>) | undefined;
+}
+
+/** Compresses a file that was set aside, and removes old ones. */
+export async function tidyBackups(options: AuditLogOptions, { aside, nowMs, awaitWriters }: Rotation): Promise<void> {
   const { path, maxAgeMs, maxBackups, compress } = options;
   const ending = extname(path);
   const stem = `${basename(path, ending)}-`;
-  const nameAt = (ms: number): string =>
-    join(dirname(path), `${stem}${new Date(ms).toISOString().replaceAll(':', '-').replace('Z', '')}${ending}`);
-  let unusedMs = nowMs;
-  while (existsSync(nameAt(unusedMs)) || existsSync(`${nameAt(unusedMs)}.gz`)) unusedMs++;
-  const aside = nameAt(unusedMs);
-  await rename(path, aside);
-  if (compress) {
+  // After several quick rotations, the file may have been removed as a surplus backup.
+  if (compress && existsSync(aside)) {
     await awaitWriters?.();
     await pipeline(createReadStream(aside), createGzip(), createWriteStream(`${aside}.gz`, { mode: 0o600 }));
     await rm(aside);

@@ -52,7 +52,8 @@ export interface GroupMember {
 export type PrimaryFunctions = {
   readonly metrics: () => Promise<readonly Metric[]>;
   readonly reading: () => { readonly reading: Reading; readonly number: number };
-  readonly writeAuditBatch: (lines: string) => Promise<void> | undefined;
+  readonly writeAuditPipe: (line: string) => Promise<void> | undefined;
+  readonly countAuditLoss: () => void;
   readonly rotateAuditLog: () => Promise<void> | undefined;
   readonly checkCluster: () => Promise<StatusReport> | undefined;
 };
@@ -60,7 +61,6 @@ export type PrimaryFunctions = {
 export type WorkerFunctions = {
   readonly metrics: () => Promise<readonly Metric[]>;
   readonly adoptManifests: (all: readonly ManifestFiles[]) => Promise<void>;
-  readonly flushAuditLog: () => Promise<void> | undefined;
   readonly resize: (size: number) => void;
   readonly shedConnections: GroupMember['shedConnections'];
   readonly report: () => { readonly load: number; readonly connections: number };

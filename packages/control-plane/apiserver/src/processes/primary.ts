@@ -4,14 +4,14 @@
  * A retiring worker gets no new connections, and asks its clients to move. It is stopped only when its last connection
  * has ended, so no request fails. If the load returns before that, it serves again.
  */
-import { type Clock, type Logger, type Timer, allEnded, errorMessageOf, markHandled, sleep } from '@flotilla/base';
+import { type Clock, type Logger, type Timer, allEnded, errorMessageOf, markHandled, within } from '@flotilla/base';
 import type { ProcessCalls, SupervisedProcess } from '@flotilla/base/daemon';
 import type { Metric } from '@flotilla/base/metrics';
 import type { GroupMember, HandOver, ProcessGroup, WorkerFunctions } from './group.ts';
 import { type Capacity, createScaling, loadPeriodMs } from './scaling.ts';
 import { SharedMarks } from './shared-marks.ts';
 
-export interface WorkerProcess extends Pick<SupervisedProcess, 'acceptor' | 'state' | 'ready' | 'close'> {
+export interface WorkerProcess extends Pick<SupervisedProcess, 'acceptor' | 'state' | 'exitCode' | 'ready' | 'close'> {
   readonly call: ProcessCalls<WorkerFunctions>['call'];
 }
 
@@ -105,7 +105,8 @@ export class Primary implements ProcessGroup {
   };
 
   readonly awaitAuditWriters = async (): Promise<void> => {
-    await Promise.all(this.#ready().map(({ process }) => this.#answerOf(process.call('flushAuditLog', undefined))));
+    // A worker writes synchronously, so it is between two events when it answers.
+    await Promise.all(this.#ready().map(({ process }) => this.#answerOf(Promise.resolve(process.acceptor?.ping()))));
   };
 
   async metrics(): Promise<readonly Metric[]> {
@@ -153,7 +154,7 @@ export class Primary implements ProcessGroup {
     for (const worker of this.#workers) {
       if (worker.process.state === 'starting' || worker.process.state === 'ready') continue;
       this.#workers.delete(worker);
-      if (worker.process.state === 'ended') this.#reportLastBatch(worker);
+      if (worker.process.state === 'ended' && worker.process.exitCode !== 0) this.#reportUnfinishedRequests(worker);
       if (worker.process.state === 'failed') this.#pauseStarts('a worker has failed to start');
     }
     const loads = [measureLoad(), ...(await Promise.all(this.#ready().map((worker) => this.#visit(worker)))).flat()];
@@ -177,7 +178,7 @@ export class Primary implements ProcessGroup {
     worker.missedChecks = report ? 0 : worker.missedChecks + 1;
     if (worker.missedChecks >= maxMissedChecks) {
       this.#options.logger.warn('a worker does not answer; ending it', { worker: worker.number });
-      this.#reportLastBatch(worker);
+      this.#reportUnfinishedRequests(worker);
       await process.close(stopGraceMs);
       return [];
     }
@@ -187,9 +188,9 @@ export class Primary implements ProcessGroup {
     return [];
   }
 
-  /** The number of events that die with a worker is unknown, so they count as one. */
-  #reportLastBatch({ number }: Worker): void {
-    this.#own?.auditLog?.reportLoss(1, `worker ${number} has ended, perhaps before it had written its last batch`);
+  /** The requests that die with a worker get no final audit event. Their number is unknown, so they count as one. */
+  #reportUnfinishedRequests({ number }: Worker): void {
+    this.#own?.auditLog?.reportLoss(`worker ${number} has died, perhaps with unfinished requests`);
   }
 
   #add(): Worker {
@@ -222,10 +223,8 @@ export class Primary implements ProcessGroup {
   }
 
   /** Resolves to undefined if the worker is too slow, or has exited. */
-  async #answerOf<T>(call: Promise<T>): Promise<T | undefined> {
-    const answered = new AbortController();
-    const timeUp = sleep(this.#options.clock, answerMaxMs, answered.signal).then(() => undefined);
-    return await Promise.race([call.catch(() => undefined), timeUp]).finally(() => answered.abort());
+  #answerOf<T>(call: Promise<T>): Promise<T | undefined> {
+    return within(call, { clock: this.#options.clock, timeoutMs: answerMaxMs }).catch(() => undefined);
   }
 }
 

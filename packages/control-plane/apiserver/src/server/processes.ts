@@ -1,7 +1,15 @@
 /** Starts an API server as the primary of its processes, or as one of the workers. */
 import { statSync } from 'node:fs';
 import type { StatusReport } from '@flotilla/api';
-import { type Logger, endAfter, endAll, readResourceLimits, silentLogger, systemRandomness } from '@flotilla/base';
+import {
+  type Logger,
+  endAfter,
+  endAll,
+  markHandled,
+  readResourceLimits,
+  silentLogger,
+  systemRandomness,
+} from '@flotilla/base';
 import {
   type DaemonContext,
   createProcessCalls,
@@ -51,7 +59,8 @@ export async function startPrimary(
     const own: PrimaryFunctions = {
       reading: () => ({ reading: plan.getReading(), number }),
       metrics: () => primary.metrics(),
-      writeAuditBatch: (lines) => server.member.auditLog?.writeBatch(lines),
+      writeAuditPipe: (line) => server.member.auditLog?.writeToPipe(line),
+      countAuditLoss: () => server.member.auditLog?.countLoss(),
       rotateAuditLog: () => server.member.auditLog?.rotate(),
       checkCluster: () => options.checkCluster?.(stopping.signal),
     };
@@ -128,7 +137,6 @@ export async function startWorker(
     async adoptManifests(all) {
       for (const [index, files] of all.entries()) await options.pluginSettings?.staticManifests?.[index]?.adopt(files);
     },
-    flushAuditLog: () => server.member.auditLog?.flush(),
     resize: (next) => void (size = next),
     shedConnections: (protocols) => server.member.shedConnections(protocols),
     report: () => ({ load: measureLoad(), connections: server.member.countConnections() }),
@@ -143,7 +151,8 @@ export async function startWorker(
   const marks = new SharedMarks();
   marks.share({ descriptor: sharedFileDescriptor, row: number });
   const auditLog = {
-    writeBatch: (lines: string) => primary.call('writeAuditBatch', lines),
+    writeToPipe: (line: string) => primary.call('writeAuditPipe', line),
+    countLoss: () => markHandled(primary.call('countAuditLoss', undefined)),
     rotate: () => primary.call('rotateAuditLog', undefined),
   };
   const checkCluster = () => primary.call('checkCluster', undefined) as Promise<StatusReport>;

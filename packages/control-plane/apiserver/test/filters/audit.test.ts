@@ -1,7 +1,21 @@
 /** Tests the audit log: which REST and gRPC requests the audit policy records, and how the log file is rotated. */
-import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import {
+  constants,
+  closeSync,
+  openSync,
+  readSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { gunzipSync } from 'node:zlib';
 import t from 'tap';
 import { apiServerOptionTable, apiServerOptions } from '@flotilla/apiserver';
@@ -290,15 +304,14 @@ t.test('processes that share a rotated and compressed audit log write each event
   const place = join(directory, 'shared');
   const options = { path: join(place, 'audit.log'), maxSizeBytes: 20_000, maxAgeMs: 0, maxBackups: 0, compress: true };
   const context = () => ({ clock: createManualClock(), logger: silentLogger, metrics: new Metrics() });
-  const awaitWriters = async () => void (await Promise.all(workers.map((worker) => worker.flush())));
-  const owner = openAuditLog(options, { ...context(), awaitWriters });
+  const owner = openAuditLog(options, context());
   const workers: AuditLog[] = [1, 2].map(() => openAuditLog(options, { ...context(), owner }));
   const written: string[] = [];
   const fill = async (log: AuditLog, name: number) => {
     for (let index = 0; index < 100; index++) {
       written.push(`${name} ${index} ${'x'.repeat(1_000)}`);
       log.write(`${written.at(-1)}\n`);
-      await log.flush();
+      await setImmediate();
     }
   };
   await Promise.all([owner, ...workers].map(fill));
@@ -312,19 +325,67 @@ t.test('processes that share a rotated and compressed audit log write each event
   t.strictSame(names.map(read).join('').trim().split('\n').toSorted(), written.toSorted());
 });
 
-t.test('audit events that overflow the buffer, or whose write fails, are logged and counted', async (t) => {
+t.test('an audit event is in the log when its response arrives', async (t) => {
+  const path = join(directory, 'early.log');
+  const log = { path, maxSizeBytes: 0, maxAgeMs: 0, maxBackups: 0, compress: false };
+  const policy = await readAuditPolicy(join(directory, 'all.yaml'), diskFiles);
+  // This clock stands still, so no timer writes the events.
+  const cluster = await startCluster({ audit: { policy, log }, clock: createManualClock() });
+  const grpc = grpcClient(cluster, cluster.admin);
+  t.teardown(() => (grpc.close(), cluster.stop()));
+  await cluster.client().create(configMaps, configMap('by-rest'));
+  t.match(readFileSync(path, 'utf8'), /"ResponseComplete".*"by-rest"/u);
+  const ref = { group: '', version: 'v1', resource: 'configmaps', namespace: 'default' };
+  await grpc.resources.Create({ ref, object: Buffer.from(JSON.stringify(configMap('by-grpc'))) });
+  t.match(readFileSync(path, 'utf8'), /"ResponseComplete".*"by-grpc"/u);
+});
+
+function openObservedLog(path: string, owner?: AuditLog) {
   const [metrics, losses] = [new Metrics(), [] as unknown[]];
   const logger = { ...silentLogger, error: (_message: string, fields: unknown) => void losses.push(fields) };
-  const options = { path: directory, maxSizeBytes: 0, maxAgeMs: 0, maxBackups: 0, compress: false };
-  const log = openAuditLog(options, { clock: createManualClock(), logger, metrics });
-  for (const line of ['one\n', 'two\n', 'x'.repeat(64 * 1024 * 1024)]) log.write(line);
+  const options = { path, maxSizeBytes: 0, maxAgeMs: 0, maxBackups: 0, compress: false };
+  const log = openAuditLog(options, { clock: createManualClock(), logger, metrics, owner });
+  const counts = async () => (await metrics.collected()).map(({ name, samples }) => [name, samples[0]?.value]);
+  return { log, losses, metrics, counts };
+}
+
+t.test('audit events whose write fails are logged and counted', async (t) => {
+  const { log, losses, metrics } = openObservedLog(directory);
+  for (const line of ['one\n', 'two\n', 'three\n']) log.write(line);
+  t.match(losses, [{ events: 1, reason: /EISDIR/u }], 'the first loss is logged at once');
   await log.close();
-  t.match(losses, [
-    { events: 1, reason: 'the buffer is full' },
-    { events: 2, reason: /EISDIR/u },
-  ]);
+  t.match(losses[1], { events: 2, reason: /EISDIR/u });
   t.match(await metrics.collected(), [
     { name: 'apiserver_audit_event_total', samples: [{ value: 3 }] },
     { name: 'apiserver_audit_error_total', samples: [{ value: 3, labels: { plugin: 'log' } }] },
   ]);
+});
+
+t.test("the primary counts a worker's lost audit events, so that the count outlives the worker", async (t) => {
+  const primary = openObservedLog(directory);
+  const worker = openObservedLog(directory, primary.log);
+  worker.log.write('one\n');
+  await worker.log.close();
+  t.match(worker.losses, [{ events: 1 }]);
+  t.same((await primary.counts())[1], ['apiserver_audit_error_total', 1]);
+  t.same((await worker.counts())[1], ['apiserver_audit_error_total', 0]);
+});
+
+t.test('a named pipe gets the events of all processes, and those that overflow its buffer are reported', async (t) => {
+  const path = join(directory, 'pipe');
+  execFileSync('mkfifo', [path]);
+  const reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
+  t.teardown(() => closeSync(reader));
+  const buffer = Buffer.alloc(100);
+  const read = () => buffer.toString('utf8', 0, readSync(reader, buffer));
+  const { log, losses, counts } = openObservedLog(path);
+  const worker = openObservedLog(path, log).log;
+  worker.write('one\n');
+  await worker.close();
+  log.write('two\n');
+  t.equal(read(), 'one\ntwo\n', 'an open pipe with room is written synchronously');
+  log.write('x'.repeat(64 * 1024 * 1024 + 1));
+  await log.close();
+  t.same(losses, [{ events: 1, reason: 'the buffer is full' }]);
+  t.same((await counts())[1], ['apiserver_audit_error_total', 1]);
 });

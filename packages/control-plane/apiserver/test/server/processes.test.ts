@@ -22,6 +22,7 @@ async function startPrimary({
   firstEnds = '',
 } = {}) {
   const clock = createManualClock();
+  const losses: string[] = [];
   const machine = { load: 0, workersHang: false };
   const workers: { state: WorkerProcess['state']; connections: number; shed: string[]; size: number }[] = [];
   const startWorker = () => {
@@ -56,7 +57,7 @@ async function startPrimary({
   });
   await primary.start({
     metrics: () => Promise.resolve([buildCounter('requests_total', '', 1)]),
-    auditLog: undefined,
+    auditLog: { reportLoss: (reason: string) => void losses.push(reason) } as never,
     manifests: () => [],
     countConnections: () => 0,
     shedConnections: () => undefined,
@@ -70,7 +71,7 @@ async function startPrimary({
     }
   };
   const connect = async () => primary.handOver(new Socket(), { received: Buffer.alloc(0), maxPerClient: undefined });
-  return { primary, machine, workers, run, connect };
+  return { primary, machine, workers, losses, run, connect };
 }
 
 t.test('a busy API server adds processes up to what its cores and memory allow', async (t) => {
@@ -152,6 +153,16 @@ t.test(
     await t.rejects(startPrimary({ fixedSize: 3, firstEnds: 'failed' }), { message: 'failed' });
   },
 );
+
+t.test('an audit loss is reported for a worker that has died, but not for one that has exited with 0', async (t) => {
+  const { workers, losses, run } = await startPrimary({ fixedSize: 2 });
+  Object.assign(workers[0] ?? {}, { state: 'ended', exitCode: 0 });
+  await run(0, 2);
+  t.same(losses, []);
+  Object.assign(workers[1] ?? {}, { state: 'ended' });
+  await run(0, 2);
+  t.match(losses, [/worker 1 has died/u]);
+});
 
 t.test('a worker that hangs gets no new connections until it answers again', async (t) => {
   const { machine, run, connect } = await startPrimary({ cores: 4 });

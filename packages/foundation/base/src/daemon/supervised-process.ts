@@ -76,6 +76,8 @@ export interface SupervisedProcess {
   /** The process ID. Undefined while the process is not running. */
   readonly pid: number | undefined;
   readonly restarts: number;
+  /** The code of the process's last exit. Undefined if it has not exited, or was killed by a signal. */
+  readonly exitCode: number | undefined;
   /**
    * Hands connections to the process, which must call `acceptFromSupervisor`. Undefined while the process is not ready.
    */
@@ -114,6 +116,7 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
   let child: ChildProcess | undefined;
   let acceptor: Acceptor | undefined;
   let restarts = 0;
+  let exitCode: number | undefined;
   let wasReady = false;
   let reason: string | undefined;
   let again: Timer | undefined;
@@ -156,6 +159,7 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
     // A child that could not be spawned emits `error` but no `exit` event.
     running.on('error', (error) => ended(`could not be run: ${error.message}`, { bySignal: false, startedMs }));
     running.on('exit', (code, signal) => {
+      exitCode = code ?? undefined;
       const how = signal === null ? `ended with code ${code}` : `was killed (${signal})`;
       ended(reason !== undefined ? `${how}: ${reason}` : how, { bySignal: signal !== null, startedMs });
     });
@@ -219,6 +223,9 @@ export function startSupervisedProcess(options: SupervisedProcessOptions): Super
     },
     get restarts() {
       return restarts;
+    },
+    get exitCode() {
+      return exitCode;
     },
     get acceptor() {
       return state === 'ready' ? acceptor : undefined;
