@@ -6,7 +6,7 @@
  *
  * The whole suite `full` is recorded in a journal, and resumes where it stopped (`runner/long-run.ts`). A run that is
  * interrupted, or has files left when its `BUDGET` is spent, exits with 3. `TAP_TIMEOUT` replaces the timeout of each
- * process, in seconds; 0 means none.
+ * process, in seconds; 0 means none. `RECORD_CPU=1` updates the record of `runner/cpu-time.ts`.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -15,6 +15,7 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { errorMessageOf } from '@flotilla/base';
 import { checkSkips } from './support/runner/check-skips.ts';
 import { commandFor } from './support/runner/command.ts';
+import { recordSeconds } from './support/runner/cpu-time.ts';
 import { type Job, groupIntoJobs, splitIntoParts } from './support/runner/jobs.ts';
 import { openJournal } from './support/runner/journal.ts';
 import { describeRun, longestAttempt, parseBudget, replay, resultsFor } from './support/runner/long-run.ts';
@@ -26,7 +27,7 @@ import { allTestFiles, folderOf, isUnitTest, root, selectFiles, sizeAndSeed, sui
 import { testEnvironment, useUsualDefaults, withStateHome } from './support/runner/test-environment.ts';
 import { toolsNeededBy } from './support/programs.ts';
 
-const { BUDGET, CI, ONLY: only, RESUME, TAP_TIMEOUT } = process.env;
+const { BUDGET, CI, ONLY: only, RECORD_CPU, RESUME, TAP_TIMEOUT } = process.env;
 const words = process.argv.slice(2);
 const suite = suites.find((suite) => suite === words[0]);
 const fullJobs = suite === 'full' ? allTestFiles().flatMap(splitIntoParts) : [];
@@ -137,5 +138,6 @@ const counted: readonly JobResult[] = journal
 process.stdout.write(formatSummary(counted, settings));
 if (journal) console.log(`\n${describeRun(journal.entries, names).join('\n')}`);
 journal?.close();
+if (RECORD_CPU === '1') recordSeconds(results);
 const hasFailed = counted.some(({ failures }) => failures.length > 0);
 process.exitCode = hasFailed ? 1 : results.length < jobs.length || signal.aborted ? 3 : 0;

@@ -111,6 +111,7 @@ export async function createHost(place: HostPlace, options: HostOptions): Promis
     PATH: `${join(directory, 'bin')}:${dirname(process.execPath)}:${process.env['PATH']}:/usr/sbin:/sbin`,
     HOME: '/var/lib/root',
     [invalidWritesVariable]: process.env[invalidWritesVariable],
+    FLOTILLA_OPTIMIZE_LATE: process.env['FLOTILLA_OPTIMIZE_LATE'],
   };
   const commands = commandsIn(() => [...inCgroups(scopes), 'nsenter', `--target=${init()}`, '--all'], env);
   const setCable = async (state: 'plugged' | 'cut'): Promise<void> =>

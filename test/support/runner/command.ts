@@ -27,11 +27,11 @@ const ownModule = (name: string): string => fileURLToPath(new URL(name, import.m
  * Returns the command that runs `files` in one process and prints TAP. Files that are not part of `make test` get
  * their own namespaces where the machine allows it.
  */
-export function commandFor(files: readonly string[]): Command {
+export function commandFor(files: readonly string[], nodeFlags: readonly string[] = []): Command {
   const network = files.some(bootsGuest) ? ['unshare', '--net'] : [];
   const isolation = !files.every(isShort) && mayIsolate() ? [isolateScript, ...network] : [];
-  const preloads = ['property-seed.js', ...(process.env['PAUSES'] ? ['pauses.js'] : [])];
-  const flags = ['--enable-source-maps', ...preloads.map((name) => `--import=${new URL(name, import.meta.url).href}`)];
+  const preloads = ['lean-process.js', 'property-seed.js', ...(process.env['PAUSES'] ? ['pauses.js'] : [])];
+  const flags = preloads.map((name) => `--import=${new URL(name, import.meta.url).href}`);
   const program = files.length > 1 ? [ownModule('shared-process.js'), ...files] : files.map(compiledPath);
-  return [...cleanEnvironment, ...isolation, process.execPath, ...flags, ...program];
+  return [...cleanEnvironment, ...isolation, process.execPath, ...nodeFlags, ...flags, ...program];
 }

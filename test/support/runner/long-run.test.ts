@@ -20,7 +20,7 @@ import {
 import { partCounts, splitIntoParts } from './jobs.ts';
 import { root } from './suites.ts';
 
-const outcome = { passed: 2, failures: [], skips: [], wallSeconds: 5 };
+const outcome = { passed: 2, failures: [], skips: [], wallSeconds: 5, cpuSeconds: 4 };
 const result = (name: string, commit: string, failures: string[] = []): JournalEntry => ({
   ...outcome,
   type: 'result',

@@ -4,6 +4,7 @@
  */
 import { cpus } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { recordedSeconds } from './cpu-time.ts';
 import type { Job } from './jobs.ts';
 import { isLong } from './suites.ts';
 
@@ -19,7 +20,13 @@ const runsCluster = ({ name }: Job): boolean => /^test\/(e2e|chaos|integration\/
 
 /** Sorts the jobs that are likely to take longest to the front, so that none of them runs alone at the end. */
 export function orderJobs(jobs: readonly Job[]): readonly Job[] {
-  const ranks = [needsTwoCores, runsCluster, (job: Job) => job.files.length, (job: Job) => job.files.some(isLong)];
+  const ranks = [
+    needsTwoCores,
+    runsCluster,
+    (job: Job) => recordedSeconds[job.name] ?? 0,
+    (job: Job) => job.files.length,
+    (job: Job) => job.files.some(isLong),
+  ];
   return jobs.toSorted((a, b) => ranks.reduce((order, rank) => order || Number(rank(b)) - Number(rank(a)), 0));
 }
 

@@ -10,6 +10,12 @@ const hasFailed = ({ failures }: JobResult): boolean => failures.length > 0;
 const sum = (numbers: readonly number[]): number => numbers.reduce((total, number) => total + number, 0);
 const passedOf = (results: readonly JobResult[]): number => sum(results.map(({ passed }) => passed));
 
+/** Returns `, 12 s of CPU`, or nothing on a system that does not report CPU time. */
+function formatCpu(results: readonly JobResult[]): string {
+  const seconds = sum(results.map(({ cpuSeconds }) => cpuSeconds));
+  return seconds > 0 ? `, ${seconds.toFixed(0)} s of CPU` : '';
+}
+
 /** Returns the output of a failed job: its failed assertions with their diagnostics, and its stderr. */
 export function formatFailure({ name, failures, stdout, stderr }: JobResult): string {
   const diagnostics = stdout.replaceAll(/^ *(ok \d+\b.*|# Subtest.*|1\.\.\d+.*|)\n/gm, '');
@@ -20,7 +26,7 @@ export function formatFailure({ name, failures, stdout, stderr }: JobResult): st
 export function formatFolder(folder: string, results: readonly JobResult[]): string {
   const seconds = sum(results.map(({ wallSeconds }) => wallSeconds));
   const verdict = results.some(hasFailed) ? 'not ok' : 'ok';
-  return `${verdict.padEnd(7)}${folder.padEnd(38)} ${String(passedOf(results)).padStart(6)} passed in ${seconds.toFixed(0)} s\n`;
+  return `${verdict.padEnd(7)}${folder.padEnd(38)} ${String(passedOf(results)).padStart(6)} passed in ${seconds.toFixed(0)} s${formatCpu(results)}\n`;
 }
 
 /** Returns a failed job's first failure, and its first error from stderr, because a crash does not appear in TAP. */
@@ -33,10 +39,14 @@ function failureRow({ name, failures, stderr }: JobResult): string {
 export function formatSummary(results: readonly JobResult[], settings: string): string {
   const reasons = results.flatMap(({ skips }) => skips.map(({ reason }) => reason || 'no reason'));
   const skipRow = (reason: string): string => `skipped ${reasons.filter((one) => one === reason).length}: ${reason}`;
+  const costliest = results
+    .filter(({ cpuSeconds }) => cpuSeconds >= 20)
+    .toSorted((a, b) => b.cpuSeconds - a.cpuSeconds);
   return lines([
+    ...costliest.slice(0, 10).map((result) => `costly: ${result.name}${formatCpu([result])}`),
     ...[...new Set(reasons)].toSorted().map(skipRow),
     ...results.filter(hasFailed).map(failureRow),
-    `${process.uptime().toFixed(0)} s with ${settings}; the complete output is in .tap/test-results/`,
+    `${process.uptime().toFixed(0)} s${formatCpu(results)}, with ${settings}; the complete output is in .tap/test-results/`,
     `${passedOf(results)} passed, ${sum(results.map(({ failures }) => failures.length))} failed`,
   ]);
 }

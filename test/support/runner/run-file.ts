@@ -8,7 +8,9 @@ import { assert } from '@flotilla/base';
 import { Parser, type Plan, type Result } from 'tap-parser';
 import { processTree, signalAll } from './process-tree.ts';
 import type { Command } from './command.ts';
+import { takeChildCpuSeconds } from './cpu-time.ts';
 import { collectInvalidWrites } from './invalid-writes.ts';
+import { withSourcePositions } from './source-positions.ts';
 
 export interface Skip {
   /** The titles of the skipped test and its parents, joined with ` > `. Empty if the whole file was skipped. */
@@ -25,6 +27,7 @@ interface Tally {
 
 export interface Outcome extends Readonly<Tally> {
   readonly wallSeconds: number;
+  readonly cpuSeconds: number;
   readonly stdout: string;
   readonly stderr: string;
 }
@@ -101,10 +104,13 @@ export async function runFile(
   const elapsedSeconds = (): number => (performance.now() - startMs) / 1000;
   const marker = `TEST_FILE_${randomUUID().replaceAll('-', '')}`;
   const invalidWrites = collectInvalidWrites();
+  takeChildCpuSeconds();
   const child = spawn(program, args, {
     env: { ...env, ...invalidWrites.env, TAP: '1', TAP_TIMEOUT: '0', [marker]: '1' },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
+  let cpuSeconds = 0;
+  child.once('exit', () => (cpuSeconds = takeChildCpuSeconds()));
   await once(child, 'spawn');
   const { pid, stdout: out, stderr: error } = child;
   assert(pid !== undefined, 'a spawned process has an id');
@@ -144,5 +150,6 @@ export async function runFile(
   failures.push(...invalidWrites.close());
   // The TAP parser reports a skipped file if no top-level test has finished, which is common in an interrupted file.
   const skips = signal?.aborted ? [] : tally.skips;
-  return { ...tally, skips, wallSeconds, stdout: stdout(), stderr: stderr() };
+  const readable = (output: string): string => (failures.length > 0 ? withSourcePositions(output) : output);
+  return { ...tally, skips, wallSeconds, cpuSeconds, stdout: readable(stdout()), stderr: readable(stderr()) };
 }

@@ -13,7 +13,7 @@ import { commandFor, mayIsolate } from './command.ts';
 import { type Job, groupIntoJobs, ownProcess } from './jobs.ts';
 import { nextJob, runQueue } from './queue.ts';
 import { type Outcome, runFile } from './run-file.ts';
-import { allTestFiles, root, selectFiles, sizeAndSeed } from './suites.ts';
+import { allTestFiles, folderOf, root, selectFiles, sizeAndSeed } from './suites.ts';
 import { testEnvironment } from './test-environment.ts';
 
 const job = (name: string): Job => ({ name, files: [name] });
@@ -55,6 +55,30 @@ t.test("only a package's unit tests share a process", async (t) => {
   t.strictSame(groupIntoJobs(files), [{ name: 'packages/cli', files: files.slice(0, 2) }, ...files.slice(2).map(job)]);
 });
 
+t.test('the unit tests of a large package are spread over several processes', async (t) => {
+  const folder = 'packages/control-plane/apiserver';
+  const files = Array.from({ length: 60 }, (_, index) => `${folder}/test/${index}.test.ts`);
+  const jobs = groupIntoJobs(files);
+  t.strictSame(
+    jobs.map(({ name }) => folderOf(name)),
+    [folder, folder, folder],
+  );
+  t.strictSame(jobs.flatMap((one) => one.files).toSorted(), files.toSorted());
+});
+
+t.test(
+  "runFile measures the CPU time of a test's children",
+  { skip: process.platform !== 'linux' && 'needs Linux' },
+  async (t) => {
+    const burn = 'while (process.cpuUsage().user < 1e6);';
+    const { cpuSeconds } = await runFile(['sh', '-c', '"$0" -e "$1"; true', process.execPath, burn], {
+      env: process.env,
+      timeoutSeconds: () => Infinity,
+    });
+    t.ok(cpuSeconds >= 0.9, `${cpuSeconds} s`);
+  },
+);
+
 t.test(
   'files that share a process fail and tear down separately, and a failure names its TypeScript line',
   async (t) => {
@@ -62,9 +86,11 @@ t.test(
     t.match(failures, [
       /failing.ts > asserts > wrong$/,
       /failing.ts > throws later > uncaught$/,
+      /failing.ts > rejects unobserved > unhandled$/,
       /missing.ts > Cannot find/,
     ]);
     t.equal(passed, 1);
+    t.match(stdout, /\(test\/support\/runner\/fixtures\/failing.ts:12:\d+\)/, 'and so does a stack');
     t.match(
       stdout,
       /fileName: test\/support\/runner\/fixtures\/failing.ts\s+lineNumber: 7\n[^]*torn down[^]*Subtest: outer/,

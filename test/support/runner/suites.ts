@@ -34,7 +34,7 @@ const membership: Readonly<Record<Suite, (file: string) => boolean>> = {
 /** Returns the package that contains a path, or else its folder in `test/` or `tools/`, at most two levels deep. */
 export function folderOf(path: string): string {
   return path.startsWith('packages/')
-    ? path.replace(/\/test\/.*/, '')
+    ? path.replace(/(\/test\/|#).*/, '')
     : (/^\w+(\/[\w-]+(?=\/)){0,2}/.exec(path)?.[0] ?? path);
 }
 

@@ -29,7 +29,8 @@ const { collectInvalidWrites } = await import('../../../dist-test/support/runner
 useUsualDefaults();
 const invalidWrites = collectInvalidWrites();
 const environment = { ...testEnvironment(sizeAndSeed(undefined, process.env)), ...invalidWrites.env };
-const { status } = await withStateHome(environment, async (env) => run(commandFor([file]), { env, stdio: 'inherit' }));
+const command = commandFor([file], ['--enable-source-maps']);
+const { status } = await withStateHome(environment, async (env) => run(command, { env, stdio: 'inherit' }));
 const failures = invalidWrites.close();
 for (const failure of failures) console.error(failure);
 process.exitCode = failures.length > 0 ? 1 : (status ?? 1);

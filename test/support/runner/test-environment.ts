@@ -62,7 +62,10 @@ export function testEnvironment({ SIZE, SEED }: { readonly SIZE: string; readonl
   // Some tests install packages through the user's proxy, but gRPC clients would also use it for loopback.
   const no_grpc_proxy = 'localhost,127.0.0.0/8,127.0.0.1,::1';
   // Without GOGC, kubectl spends a third of its CPU time collecting garbage while it starts.
-  return { ...Object.fromEntries(inherited), SIZE, SEED, PATH, no_grpc_proxy, GOGC: '800' };
+  const GOGC = '800';
+  // The daemons of a small run end before optimized code has repaid its compilation. A full run uses their own tuning.
+  const FLOTILLA_OPTIMIZE_LATE = SIZE === 'small' ? '1' : '';
+  return { ...Object.fromEntries(inherited), SIZE, SEED, PATH, no_grpc_proxy, GOGC, FLOTILLA_OPTIMIZE_LATE };
 }
 
 /**

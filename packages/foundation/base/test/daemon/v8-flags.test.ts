@@ -59,6 +59,7 @@ for (const [tune, version, env, expected] of [
     `--no-maglev-destroy-on-background ${growth(200)} --invocation-count-for-turbofan=20000`,
   ],
   ['tuneForStore', 13, {}, growth(300)],
+  ['tuneForStore', 11, { FLOTILLA_OPTIMIZE_LATE: '1' }, `--interrupt-budget=1000000 ${growth(300)}`],
   ['tuneForStore', 12, { FLOTILLA_IN_CLUSTER: '4' }, growth(200)],
   ['tuneForSupervisor', 14, {}, `${fixedYoung} ${growth(30)}`],
   ['tuneForBackup', 14, {}, `--optimize-for-size ${fixedYoung}`],
