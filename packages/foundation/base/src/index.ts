@@ -18,7 +18,7 @@ export {
   retry,
   within,
 } from './async/retry.ts';
-export { type Pacer, createPacer } from './async/pacer.ts';
+export { type Pacer, createPacer, deferToEventLoop, yieldToEventLoop } from './async/pacer.ts';
 export { atTurnEnd, behindPromises, withoutBatching } from './async/turn-end.ts';
 export { answerProgressProbes, hungAfterMs, watchProgress } from './async/progress-watchdog.ts';
 export { linkSignals, withAnySignal } from './async/any-signal.ts';

@@ -1,20 +1,24 @@
 /** Lets a long-running loop yield regularly, so that it does not block other work on the event loop. */
-import { setImmediate as yieldTurn } from 'node:timers/promises';
+import { setImmediate } from 'node:timers/promises';
 import type { Clock } from '../time/clock.ts';
 
 /**
- * A function to await between the iterations of a loop. It yields to the event loop if at least 10 ms have passed since
- * it last did so.
+ * A function to await between the steps of a loop. It yields to the event loop if a slice (default: 10 ms) has passed
+ * since it last did so.
  */
 export type Pacer = () => Promise<void>;
 
-const sliceMs = 10;
+/** Resolves in the event loop's next iteration, after pending I/O. It suits work that counts its own slices. */
+export const yieldToEventLoop = (): Promise<void> => setImmediate();
 
-export function createPacer(clock: Clock): Pacer {
+/** Calls `callback` in the event loop's next iteration, after pending I/O. */
+export const deferToEventLoop = (callback: () => void): void => void globalThis.setImmediate(callback);
+
+export function createPacer(clock: Clock, sliceMs = 10): Pacer {
   let beganMs = clock.monotonicMs();
   return async () => {
     if (clock.monotonicMs() - beganMs < sliceMs) return;
-    await yieldTurn();
+    await yieldToEventLoop();
     beganMs = clock.monotonicMs();
   };
 }

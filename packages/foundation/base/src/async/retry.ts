@@ -39,6 +39,8 @@ export interface RetryOptions extends LoopOptions {
   /** Returns the delay that an error asks for, such as its `Retry-After`. It replaces that of the backoff. */
   readonly delayAfter?: (error: unknown) => number | undefined;
   readonly warning?: FailureWarning;
+  /** Called with the error and the number of each attempt that will be retried. */
+  readonly onRetry?: (error: unknown, number: number) => void;
 }
 
 const defaultBackoff: BackoffOptions = { initialMs: 200, maxMs: 10_000 };
@@ -61,6 +63,7 @@ export async function retry<T>(attempt: (number: number) => Promise<T> | T, opti
       if (retries?.(error) === false || number >= maxAttempts || leftMs <= 0) throw error;
       signal?.throwIfAborted();
       failures.failed(error);
+      options.onRetry?.(error, number);
       await sleep(clock, Math.min(options.delayAfter?.(error) ?? backoff.nextMs(), leftMs), signal);
     }
   }
@@ -69,6 +72,8 @@ export async function retry<T>(attempt: (number: number) => Promise<T> | T, opti
 export interface PollOptions extends LoopOptions {
   /** The delays between checks. */
   readonly interval: Delays;
+  /** Once this signal is aborted, no pause is made before a check. */
+  readonly wakeSignal?: AbortSignal | undefined;
   /** Default: no limit. */
   readonly timeoutMs?: number | undefined;
 }
@@ -91,7 +96,7 @@ export async function poll<T>(check: PollCheck<T>, options: PollOptions): Promis
     if (result !== undefined && result !== false) return result;
     const leftMs = deadlineMs - clock.monotonicMs();
     if (leftMs <= 0) return undefined;
-    await sleep(clock, Math.min(intervals.nextMs(), leftMs), signal);
+    await sleep(clock, Math.min(intervals.nextMs(), leftMs), signal, options.wakeSignal);
   }
 }
 
@@ -111,11 +116,10 @@ export class Wakeup {
 }
 
 export interface RepeatOptions extends LoopOptions {
-  readonly signal: AbortSignal;
   /** The pause between the end of a round and the start of the next. */
   readonly periodMs: number;
   /** The pause before the first round. Default: none. */
-  readonly initialDelayMs?: number;
+  readonly initialDelayMs?: number | undefined;
   /** The pauses after failed rounds. Default: the period. */
   readonly backoff?: Delays;
   readonly wakeup?: Wakeup;
@@ -131,8 +135,9 @@ export async function repeat(round: () => Promise<NextRound> | NextRound, option
   const { clock, signal, periodMs, initialDelayMs, wakeup, warning } = options;
   const backoff = toBackoff(options.backoff ?? periodMs, options);
   const failures = failureLog(warning);
+  const isAborted = (): boolean => signal?.aborted === true;
   if (initialDelayMs !== undefined) await sleep(clock, initialDelayMs, signal, wakeup?.arm());
-  while (!signal.aborted) {
+  while (!isAborted()) {
     const woken = wakeup?.arm();
     let delayMs: number;
     try {
@@ -142,7 +147,7 @@ export async function repeat(round: () => Promise<NextRound> | NextRound, option
       backoff.reset();
       failures.succeeded();
     } catch (error) {
-      if (signal.aborted) return;
+      if (isAborted()) return;
       if (!warning) throw error;
       failures.failed(error);
       delayMs = backoff.nextMs();

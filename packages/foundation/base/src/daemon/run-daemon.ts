@@ -6,6 +6,7 @@ import { OperatingError, errorMessageOf } from '../errors.ts';
 import { createLogger } from '../observability/logging.ts';
 import { describeOptions } from '../config/options.ts';
 import { isRecord } from '../is-record.ts';
+import { within } from '../async/retry.ts';
 import { sleep, systemClock } from '../time/clock.ts';
 import { runProgram } from '../child-process/index.ts';
 import { saveCodeCache } from '../program/bundle.ts';
@@ -72,10 +73,10 @@ export async function runDaemon(name: string, daemon: Daemon, argv: readonly str
   }
   if (failure === undefined) await Promise.race([running.prepareToClose?.(), dismissed]);
   const deadlineMs = closeDeadlineMs + (running.shutdownMs ?? 0);
-  const closed = await Promise.race([
+  const closed = await within(
     running.close().then(() => true),
-    sleep(systemClock, deadlineMs).then(() => false),
-  ]);
+    { clock: systemClock, timeoutMs: deadlineMs },
+  );
   if (!closed) process.stderr.write(`flotilla ${name}: not closed after ${deadlineMs} ms; exiting anyway\n`);
   return failure === undefined && closed ? 0 : 1;
 }
@@ -118,7 +119,12 @@ async function serve(
   }
   // The daemon never became ready. Wait briefly for `stopped`, because its error is more informative than the readiness
   // error.
-  return await Promise.race([stopped, sleep(systemClock, closeDeadlineMs).then(() => failedEarly)]);
+  const limit = { clock: systemClock, timeoutMs: closeDeadlineMs };
+  const outcome = await within(
+    stopped.then((failure) => ({ failure })),
+    limit,
+  );
+  return outcome ? outcome.failure : await failedEarly;
 }
 
 /**

@@ -7,6 +7,7 @@ import type { LookupAddress } from 'node:dns';
 import { lookup } from 'node:dns/promises';
 import { type LookupFunction, Socket, connect } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { deferToEventLoop } from '../async/pacer.ts';
 import { isForbiddenTarget } from './special-addresses.ts';
 
 export interface DialTarget {
@@ -90,7 +91,7 @@ function connected(socket: Socket, { signal }: DialOptions = {}): Promise<Socket
  */
 export function underHttps(connection: Duplex): Duplex {
   if (!(connection instanceof Socket)) return connection;
-  setImmediate(() => {
+  deferToEventLoop(() => {
     if (!connection.destroyed) Object.assign(connection, { connecting: false }).emit('connect');
   });
   return Object.assign(connection, { connecting: true });

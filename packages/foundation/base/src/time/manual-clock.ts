@@ -1,4 +1,5 @@
 /** A fake clock for tests and simulations. */
+import { yieldToEventLoop } from '../async/pacer.ts';
 import type { Clock } from './clock.ts';
 
 export interface ManualClock extends Clock {
@@ -16,8 +17,8 @@ interface Due {
   readonly callback: () => void;
 }
 
-async function someTurns(): Promise<void> {
-  for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => void setImmediate(resolve));
+async function someIterations(): Promise<void> {
+  for (let iteration = 0; iteration < 5; iteration++) await yieldToEventLoop();
 }
 
 /**
@@ -25,7 +26,7 @@ async function someTurns(): Promise<void> {
  * @param startWallMs the initial wall-clock time. The monotonic clock always starts at 0.
  * @param settle waits until all pending async work has run. Default: waits for five event loop iterations.
  */
-export function createManualClock(startWallMs = 1_767_225_600_000, settle = someTurns): ManualClock {
+export function createManualClock(startWallMs = 1_767_225_600_000, settle = someIterations): ManualClock {
   const timers = new Set<Due>();
   let nowMs = 0;
 

@@ -10,7 +10,7 @@
  */
 import type { Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
-import { type Timer, startTimer } from '@flotilla/base';
+import { type Timer, startTimer, deferToEventLoop } from '@flotilla/base';
 import type * as grpcjs from '@grpc/grpc-js';
 import { toStatusCode } from '../grpc/answer-status.ts';
 import type { AnswerTaker } from '../grpc/answer.ts';
@@ -121,7 +121,7 @@ export class GrpcJsConnection implements CallConnection {
     if (this.#socket) return void this.#socket.destroy();
     // Abort in the next event loop iteration. grpc-js may be about to call `net.connect`, which ignores a signal that
     // is already aborted.
-    setImmediate(() => this.#dial.abort());
+    deferToEventLoop(() => this.#dial.abort());
   }
 
   #createCall(path: string): grpcjs.experimental.CallStream {

@@ -5,7 +5,14 @@
  * Invariants: a call is queued here only before it has started, and it leaves the queue through exactly one of `begin`,
  * `refuse` or `withdraw`. After a failed connection attempt, calls fail immediately until the next attempt is due.
  */
-import { type Backoff, type Timer, createBackoff, startTimer, systemRandomness } from '@flotilla/base';
+import {
+  type Backoff,
+  type Timer,
+  createBackoff,
+  startTimer,
+  systemRandomness,
+  deferToEventLoop,
+} from '@flotilla/base';
 import type { ConnectionUser } from '../http2/client-connection.ts';
 import { RpcError, StatusCode } from '../rpc/status.ts';
 import { textOfLoss } from './answer.ts';
@@ -121,7 +128,7 @@ export class CallChannel {
   #refuseSoon(): void {
     if (this.#isRefusing) return;
     this.#isRefusing = true;
-    setImmediate(() => {
+    deferToEventLoop(() => {
       this.#isRefusing = false;
       if (this.#state.kind === 'failed') this.#refuseWaiting(this.#state.reason, { all: false });
     });

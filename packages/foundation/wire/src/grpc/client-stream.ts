@@ -6,7 +6,7 @@
  */
 import net from 'node:net';
 import type { Duplex } from 'node:stream';
-import { errorMessageOf } from '@flotilla/base';
+import { errorMessageOf, deferToEventLoop } from '@flotilla/base';
 import { ClientConnection, type OpenRequest } from '../http2/client-connection.ts';
 import { defaultLimits } from '../http2/limits.ts';
 import type { BidiMethod } from '../rpc/service.ts';
@@ -96,7 +96,7 @@ class StreamCaller<ReqIn, Res> implements ClientStream<ReqIn>, AnswerTaker {
     this.#connection = new ClientConnection({ socket, limits });
     this.#stream = openCall(this.#connection, head, this);
     signal?.addEventListener('abort', this.#cancel, { once: true });
-    if (signal?.aborted === true) setImmediate(this.#cancel);
+    if (signal?.aborted === true) deferToEventLoop(this.#cancel);
   }
 
   get waitingBytes(): number {

@@ -8,7 +8,7 @@
  * (see `limits.ts`).
  */
 import type { Duplex } from 'node:stream';
-import { InFlightMap, atTurnEnd } from '@flotilla/base';
+import { InFlightMap, atTurnEnd, deferToEventLoop } from '@flotilla/base';
 import {
   answerPing,
   obeySettings,
@@ -259,7 +259,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
     socket.on('error', (error) => this.#lose(error));
     socket.on('end', gone);
     socket.on('close', gone);
-    if (socket.destroyed) setImmediate(gone);
+    if (socket.destroyed) deferToEventLoop(gone);
   }
 
   #read(chunk: Buffer): void {
