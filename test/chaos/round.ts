@@ -6,7 +6,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { seededRandomness } from '@flotilla/base';
+import { seededRandomness, createLock } from '@flotilla/base';
 import { clampInteger } from '@flotilla/wire';
 import type { Teardown } from '../support/cluster.ts';
 import { openClient } from './clients/callers.ts';
@@ -18,7 +18,6 @@ import type { Network } from './network/network.ts';
 import { Operator } from './faults/operator.ts';
 import { reconfigure } from './faults/reconfigure.ts';
 import { Stage } from './testbed/testbed.ts';
-import { Turns } from './faults/mutex.ts';
 import { injectFaults } from './faults/inject.ts';
 
 export interface RoundOptions {
@@ -74,7 +73,7 @@ export async function runRound(t: Teardown, options: RoundOptions, network: Netw
   const wanted = new Set(options.wanted ?? happenings);
   const changes: ReadonlySet<ChangeName> = new Set(changeNames.filter((name) => wanted.has(name)));
   const counts = new Counts();
-  const turns = new Turns();
+  const lock = createLock();
   const stage = await Stage.open(t, members, network);
   await stage.allServe();
   if (stage.endings.length > 0) throw new Error(`the cluster did not start: ${stage.endings.join('; ')}`);
@@ -90,7 +89,7 @@ export async function runRound(t: Teardown, options: RoundOptions, network: Netw
       size: members,
       wanted: changes,
       counts,
-      turns,
+      lock,
     });
     reconfiguring.catch(() => 'broken off');
     await injectFaults(stage, {
@@ -99,7 +98,7 @@ export async function runRound(t: Teardown, options: RoundOptions, network: Netw
       seconds,
       wanted: faultNames.filter((name) => wanted.has(name)),
       counts,
-      turns,
+      lock,
     });
     isOver = true;
     await reconfiguring;

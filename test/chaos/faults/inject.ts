@@ -3,7 +3,7 @@ import type { Counts } from './counts.ts';
 import { type FaultName, type Undo, faultsByName, isPossible, lonelyFaults } from './faults.ts';
 import { pause } from '../pause.ts';
 import type { Stage } from '../testbed/testbed.ts';
-import type { Turns } from './mutex.ts';
+import type { Lock } from '@flotilla/base';
 import type { Operator } from './operator.ts';
 
 /** Maximum pause between two faults, in milliseconds. */
@@ -22,12 +22,12 @@ export interface InjectionOptions {
    * The lock that is shared with membership changes. A fault in `lonelyFaults` holds it, so that the membership does
    * not change during that fault.
    */
-  readonly turns: Turns;
+  readonly lock: Lock;
 }
 
 export async function injectFaults(
   stage: Stage,
-  { random, operator, seconds, wanted, counts, turns }: InjectionOptions,
+  { random, operator, seconds, wanted, counts, lock }: InjectionOptions,
 ): Promise<void> {
   const endMs = performance.now() + seconds * 1000;
   let active: Undo[] = [];
@@ -47,7 +47,7 @@ export async function injectFaults(
       await pause(calmMs);
     } else if (lonelyFaults.has(name)) {
       await undoAll();
-      await turns.run(async () => {
+      await lock(async () => {
         await stage.allServe();
         // Check again, because the membership may have changed since the fault was chosen.
         if (!isPossible(name, stage)) return;

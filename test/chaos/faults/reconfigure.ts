@@ -6,7 +6,7 @@ import type { ChangeName, Counts } from './counts.ts';
 import type { Operator } from './operator.ts';
 import { pause } from '../pause.ts';
 import type { Stage } from '../testbed/testbed.ts';
-import type { Turns } from './mutex.ts';
+import type { Lock } from '@flotilla/base';
 
 /** Maximum pause between two membership changes, in milliseconds. */
 const restMs = 2000;
@@ -22,16 +22,16 @@ export interface ReconfigureOptions {
   readonly size: number;
   readonly wanted: ReadonlySet<ChangeName>;
   readonly counts: Counts;
-  readonly turns: Turns;
+  readonly lock: Lock;
 }
 
 /** Makes random membership changes. Resolves when `isOver` returns true and the change in progress has finished. */
 export async function reconfigure(operator: Operator, options: ReconfigureOptions): Promise<void> {
-  const { stage, random, isOver, size, wanted, counts, turns } = options;
+  const { stage, random, isOver, size, wanted, counts, lock } = options;
   let grows = true;
   while (!isOver()) {
     await pause(restMs * random());
-    await turns.run(async () => {
+    await lock(async () => {
       if (isOver()) return;
       const { length } = stage.voters;
       if (length >= size + more) grows = false;

@@ -55,6 +55,7 @@ export {
   type StoreErrorCode,
   etcdErrors,
   formatCancelReason,
+  isStoreError,
   toRpcError,
 } from './requests/errors.ts';
 export {

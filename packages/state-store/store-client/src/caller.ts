@@ -101,6 +101,7 @@ export function createCaller(options: CallerOptions): Caller {
           const pauseMs = attempts % endpoints.all.length === 0 ? backoff.nextMs() : 0;
           const failure = error.status === StatusCode.DEADLINE_EXCEEDED ? (lasting ?? error) : error;
           if (pauseMs >= leftMs()) throw verdict(failure, repeatable);
+          // oxlint-disable-next-line mechanisms/no-sleep-loop -- it pauses only after a whole round of endpoints, within the call's deadline
           if (pauseMs > 0) await sleep(clock, pauseMs, limits?.signal);
           if (leftMs() < timeoutMs / 2) lasting = failure;
         }

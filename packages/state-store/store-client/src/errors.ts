@@ -5,6 +5,7 @@
  * For a write, `ETCD_UNKNOWN_OUTCOME` means that the write may have been applied, or may still be. Every other code
  * means that it was not applied.
  */
+/* oxlint-disable mechanisms/no-error-text -- in etcd's protocol, an error's text is its code */
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { RpcError, StatusCode } from '@flotilla/wire';
 

@@ -4,7 +4,7 @@
  * passes without a confirmed renewal, the lease may have expired, and the keeper reports it lost even if no server is
  * reachable.
  */
-import { type Clock, errorCodeOf, sleep, withAnySignal } from '@flotilla/base';
+import { type NextRound, type Clock, errorCodeOf, withAnySignal, repeat } from '@flotilla/base';
 import type { CallLimits } from './kv-shapes.ts';
 import type { KeepAliveOptions, LeaseKeeper, LeaseLoss, LeaseRenewal } from './lease-shapes.ts';
 
@@ -32,25 +32,27 @@ export function startLeaseKeeper(parts: LeaseKeeperParts): LeaseKeeper {
   const keep = async (stop: AbortSignal): Promise<LeaseLoss | undefined> => {
     let ttlMs = options.ttlSeconds === undefined ? undefined : options.ttlSeconds * 1000;
     let confirmedMs = clock.monotonicMs();
-    if (options.delayMs !== undefined) await sleep(clock, options.delayMs, stop);
-    while (!stop.aborted) {
+    let loss: LeaseLoss | undefined;
+    const lose = (reason: LeaseLoss): 'stop' => {
+      loss = reason;
+      return 'stop';
+    };
+    const round = async (): Promise<NextRound> => {
       const sentMs = clock.monotonicMs();
       const leftMs = ttlMs === undefined ? firstRenewalMs : confirmedMs + ttlMs - sentMs;
-      if (leftMs <= 0) return 'unconfirmed';
+      if (leftMs <= 0) return lose('unconfirmed');
       const ttlSeconds = await renewal(leftMs, stop);
-      if (ttlSeconds === 0) return 'expired';
-      if (ttlSeconds === undefined) {
-        await sleep(clock, Math.min(retryPauseMs, leftMs), stop);
-        continue;
-      }
+      if (ttlSeconds === 0) return lose('expired');
+      if (ttlSeconds === undefined) return { delayMs: Math.min(retryPauseMs, leftMs) };
       // A response that arrives after the previous TTL ran out is too late: the lease already counts as lost.
-      if (ttlMs !== undefined && clock.monotonicMs() >= confirmedMs + ttlMs) return 'unconfirmed';
+      if (ttlMs !== undefined && clock.monotonicMs() >= confirmedMs + ttlMs) return lose('unconfirmed');
       confirmedMs = sentMs;
       ttlMs = ttlSeconds * 1000;
       options.onRenewed?.(sentMs);
-      await sleep(clock, Math.max(0, sentMs + ttlMs / 3 - clock.monotonicMs()), stop);
-    }
-    return undefined;
+      return { delayMs: Math.max(0, sentMs + ttlMs / 3 - clock.monotonicMs()) };
+    };
+    await repeat(round, { clock, signal: stop, initialDelayMs: options.delayMs, periodMs: retryPauseMs });
+    return loss;
   };
 
   /**

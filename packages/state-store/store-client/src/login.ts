@@ -2,7 +2,8 @@
  * Logs in with a user name and a password. Each endpoint has its own token, because a member forgets its simple tokens
  * when it restarts. A token is replaced when the member rejects it, since the client can't know its lifetime.
  */
-import { type Clock, sleep } from '@flotilla/base';
+/* oxlint-disable mechanisms/no-error-text -- in etcd's protocol, an error's text is its code */
+import { type Clock, within } from '@flotilla/base';
 import { type CallOptions, RpcError, StatusCode } from '@flotilla/wire';
 import type { Endpoint } from './endpoints.ts';
 
@@ -51,8 +52,7 @@ export function createLogin({ user, password }: Credentials, clock: Clock, close
   async function logIn(endpoint: Endpoint, { timeoutMs = loginTimeoutMs, signal }: CallOptions): Promise<string> {
     const login = pending.get(endpoint) ?? authenticate(endpoint).finally(() => pending.delete(endpoint));
     pending.set(endpoint, login);
-    const done = new AbortController();
-    const token = await Promise.race([login, sleep(clock, timeoutMs, signal, done.signal)]).finally(() => done.abort());
+    const token = await within(login, { clock, timeoutMs, signal });
     if (typeof token === 'string') return token;
     const status = signal?.aborted === true ? StatusCode.CANCELLED : StatusCode.DEADLINE_EXCEEDED;
     throw new RpcError(status, 'the login did not finish', { wasNeverSent: true });

@@ -88,6 +88,7 @@ export function openWatch(options: WatchOptions, parts: WatchParts): Watch {
         options.onInterrupted?.();
         if (options.startsOver === true) position = { next: 0, created: false };
       }
+      // oxlint-disable-next-line mechanisms/no-sleep-loop -- a generator resumes its stream
       await sleep(clock, backoff.nextMs(), ...stops);
     }
   }

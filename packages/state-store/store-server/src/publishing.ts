@@ -1,12 +1,11 @@
 /** Publishes a member's name and client URLs to the cluster. This is the member's first write after it starts. */
-import { errorMessageOf, sleep } from '@flotilla/base';
+import { errorMessageOf, retry } from '@flotilla/base';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
 import { lostQuorumRemedy } from './log/startup-errors.ts';
 import type { Member } from './member/member.ts';
 import type { MemberEnvironment } from './member/environment.ts';
 
 /** Milliseconds before a failed attempt to publish the member's URLs is retried. */
-const publishRetryMs = 200;
 const firstWarningMs = 10_000;
 const warningEveryMs = 60_000;
 
@@ -27,18 +26,14 @@ export async function publishMemberAttributes(given: {
   }).finish();
   const { clock, logger } = environment;
   let warnAtMs = clock.monotonicMs() + firstWarningMs;
-  while (!signal.aborted) {
-    try {
-      await member.proposals.submit('memberAttributes', body);
-      return;
-    } catch (error) {
-      logger.debug("failed to publish this member's URLs; retrying", { reason: errorMessageOf(error) });
-      if (member.isAdmitted && !member.leadership.known && clock.monotonicMs() >= warnAtMs) {
-        warnAtMs = clock.monotonicMs() + warningEveryMs;
-        logger.warn('waiting for a quorum', { remedy: `Start the members that are down. ${lostQuorumRemedy}` });
-      }
-      await sleep(clock, publishRetryMs, signal);
-    }
-  }
-  throw new Error('the member stopped before it was ready');
+  const onRetry = (error: unknown): void => {
+    logger.debug("failed to publish this member's URLs; retrying", { reason: errorMessageOf(error) });
+    if (!member.isAdmitted || member.leadership.known || clock.monotonicMs() < warnAtMs) return;
+    warnAtMs = clock.monotonicMs() + warningEveryMs;
+    logger.warn('waiting for a quorum', { remedy: `Start the members that are down. ${lostQuorumRemedy}` });
+  };
+  const submit = () => member.proposals.submit('memberAttributes', body);
+  await retry(submit, { clock, signal, backoff: 200, onRetry }).catch((cause: unknown) => {
+    throw new Error('the member stopped before it was ready', { cause });
+  });
 }

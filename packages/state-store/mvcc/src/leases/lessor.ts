@@ -89,7 +89,7 @@ export interface Lessor {
  * rate of 1,000 per second.
  */
 const expiriesPerSecond = 750;
-const retryMs = 3000;
+const proposeAgainMs = 3000;
 
 /**
  * Returns the checkpoint interval of a lease in milliseconds: 40 % of its TTL, and at least a second. The remaining
@@ -129,7 +129,7 @@ export function createLessor(store: Store, { clock, onGranted, onRevoked }: Less
    */
   const lower = (id: bigint, nowMs: number): LeaseRemainder => {
     lowerings.set(id, ++lastLowering);
-    checkpoints.set(id, nowMs + retryMs);
+    checkpoints.set(id, nowMs + proposeAgainMs);
     return { id, remainingMs: Math.ceil((expiriesMs.get(id) ?? nowMs) - nowMs) };
   };
   const forgetTimes = (): void => {
@@ -204,7 +204,7 @@ export function createLessor(store: Store, { clock, onGranted, onRevoked }: Less
         const id = expiries.take(nowMs);
         if (id === undefined) break;
         const expiryMs = expiriesMs.get(id) ?? 0;
-        expiries.set(id, expiryMs > nowMs ? expiryMs : nowMs + retryMs);
+        expiries.set(id, expiryMs > nowMs ? expiryMs : nowMs + proposeAgainMs);
         if (expiryMs <= nowMs) found.push(id);
       }
       return found;

@@ -9,8 +9,7 @@
 import { constants } from 'node:fs';
 import { copyFile, link, mkdir, open, readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { errorCodeOf, removeOwnTree, syncDirectory } from '@flotilla/base';
+import { errorCodeOf, removeOwnTree, syncDirectory, poll, systemClock } from '@flotilla/base';
 
 const attempts = 50;
 const pauseMs = 20;
@@ -28,13 +27,13 @@ const noLinks = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK', '
  * should retry later.
  */
 export async function copyAtRest(from: string, to: string): Promise<boolean> {
-  for (let attempt = 0; attempt < attempts; attempt++) {
+  let attempt = 0;
+  const copy = async (): Promise<'copied' | 'changing' | undefined> => {
     await removeOwnTree(to);
-    if (await copyUnlessChanged(from, to)) return true;
-    await sleep(pauseMs);
-  }
-  await removeOwnTree(to);
-  return false;
+    if (attempt++ === attempts) return 'changing';
+    return (await copyUnlessChanged(from, to)) ? 'copied' : undefined;
+  };
+  return (await poll(copy, { clock: systemClock, interval: pauseMs })) === 'copied';
 }
 
 async function copyUnlessChanged(from: string, to: string): Promise<boolean> {

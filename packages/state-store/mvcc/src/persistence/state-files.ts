@@ -3,7 +3,7 @@
  * snapshots.
  */
 import { join } from 'node:path';
-import type { Clock } from '@flotilla/base';
+import { type Clock, deferToEventLoop } from '@flotilla/base';
 import type { InitialMembership } from '../membership.ts';
 import type { Outcome } from '../requests/errors.ts';
 import { type StateMachine, emptyPosition } from '../state-machine.ts';
@@ -71,7 +71,7 @@ export interface OpenStateOptions {
   readonly openDirectory?: (path: string) => StateDirectory;
   /**
    * Schedules the next slice of a compaction, which sets the compaction's pace. `tookMs` is the duration of the
-   * previous slice. Default: `setImmediate`.
+   * previous slice. Default: `deferToEventLoop`.
    */
   readonly defer?: (slice: () => void, tookMs: number) => void;
   /**
@@ -197,7 +197,7 @@ export async function openState(options: OpenStateOptions): Promise<OpenedState>
     directory: (options.openDirectory ?? openStateDirectory)(options.directory),
     openDatabase: options.openDatabase ?? openDiskDatabase,
     clock,
-    defer: options.defer ?? ((slice) => void setImmediate(slice)),
+    defer: options.defer ?? deferToEventLoop,
     onFailure,
     onWrite: options.onWrite ?? (() => undefined),
     lagMs: options.lagMs ?? defaultLagMs,

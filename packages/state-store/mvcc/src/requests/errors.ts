@@ -5,6 +5,7 @@
  *
  * Source: etcd's `api/v3rpc/rpctypes/error.go`, as of v3.7.1.
  */
+/* oxlint-disable mechanisms/no-error-text -- in etcd's protocol, an error's text is its code */
 import { RpcError, StatusCode } from '@flotilla/wire';
 
 interface EtcdError {
@@ -142,6 +143,10 @@ export function toRpcError(code: StoreErrorCode): RpcError {
   const { status, text } = etcdErrors[code];
   return new RpcError(status, text);
 }
+
+/** Returns true if `error` is what `toRpcError` makes of `code`. On etcd's wire, the text is the code. */
+export const isStoreError = (error: RpcError, code: StoreErrorCode): boolean =>
+  error.message === toRpcError(code).message;
 
 /** Returns the cancel reason of a watch for an error code, which is etcd's error message without the gRPC status. */
 export function formatCancelReason(code: StoreErrorCode): string {

@@ -10,7 +10,7 @@
  * sub revision. Each revision arrives in one response, unless the watcher requested fragments. If the watcher's next
  * revision has been compacted, it gets one cancellation response instead.
  */
-import { type Clock, type Randomness, assert } from '@flotilla/base';
+import { type Clock, type Randomness, assert, deferToEventLoop } from '@flotilla/base';
 import type { Pin } from '../mvcc/pins.ts';
 import type { ReadScheduler } from '../reads/read-scheduler.ts';
 import { type Slice, endlessSlice, sliceWork } from '../mvcc/slice.ts';
@@ -36,7 +36,7 @@ export interface WatchHubOptions {
   readonly maxGatheredBytes?: number;
   /** The work of one slice. Default: about 15 ms. */
   readonly sliceWork?: number;
-  /** Schedules the next slice of work to run after pending I/O. Default: `setImmediate`. */
+  /** Schedules the next slice of work to run after pending I/O. Default: `deferToEventLoop`. */
   readonly defer?: (slice: () => void) => void;
   /** Called if the history could not be read. The state is then damaged, and the member must stop. */
   readonly onFailure: (error: unknown) => void;
@@ -117,7 +117,7 @@ class Hub implements WatchHub {
     this.maxQueuedBytes = options.maxQueuedBytes;
     this.#maxGatheredBytes = options.maxGatheredBytes ?? 16 * 1024 * 1024;
     this.#sliceWork = options.sliceWork ?? 8 * sliceWork;
-    this.#defer = options.defer ?? ((slice) => void setImmediate(slice));
+    this.#defer = options.defer ?? deferToEventLoop;
     this.#onFailure = options.onFailure;
     this.#machine = machine;
     this.#fedTo = machine.revision;

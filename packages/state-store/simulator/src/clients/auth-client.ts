@@ -2,6 +2,7 @@
  * A simulated administrator. It creates users and roles, enables authentication, and keeps changing permissions while
  * those users have requests in flight.
  */
+/* oxlint-disable mechanisms/no-error-text -- in etcd's protocol, an error's text is its code */
 import { errorMessageOf } from '@flotilla/base';
 import { type CallContext, authpb, etcdserverpb } from '@flotilla/wire';
 import type { Services } from '../machines/services.ts';

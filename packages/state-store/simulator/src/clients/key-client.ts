@@ -2,6 +2,7 @@
  * A simulated client that reads and writes keys, one call at a time. It usually stays with one member until a call to
  * that member fails.
  */
+/* oxlint-disable mechanisms/no-error-text -- in etcd's protocol, an error's text is its code */
 import { type RpcError, etcdserverpb, isRpcError } from '@flotilla/wire';
 import { isRecord, errorMessageOf } from '@flotilla/base';
 import type { Compare, EtcdInput, EtcdOutput, KeyOperation } from '@flotilla/linearizability';

@@ -3,6 +3,7 @@
  * all pending promise callbacks run before the next event, so results do not depend on how the JavaScript engine
  * interleaves them.
  */
+/* oxlint-disable mechanisms/no-bare-yield -- the simulator drives the event loop itself */
 import type { Timer } from '@flotilla/base';
 
 interface Happening {

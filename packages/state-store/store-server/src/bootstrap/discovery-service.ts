@@ -7,7 +7,7 @@
  *     /_etcd/registry/TOKEN/members/ID      m1=http://10.0.0.1:2380
  */
 import { readTextFile } from '@flotilla/base/text-file';
-import { type Clock, type Logger, decodeUtf8, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, decodeUtf8, errorMessageOf, retry, poll } from '@flotilla/base';
 import { createOutsideHttps } from '@flotilla/base/outside-https';
 import {
   type CallOptions,
@@ -26,8 +26,6 @@ import type { ClusterMember } from '../cluster/membership.ts';
 
 /** The interval at which the registered members are polled. */
 const lookMs = 500;
-/** The pause before a retry when no endpoint answered. */
-const retryMs = 2000;
 
 interface Registered {
   readonly key: string;
@@ -57,10 +55,13 @@ export async function meetThrough(
       await registry.write(ownKey, peerUrls.map((url) => `${name}=${url}`).join(','));
       members = await first();
     }
-    for (; isIn(members) && members.length < size; members = await first()) {
+    const isSettled = async (): Promise<boolean> => {
+      members = await first();
+      if (!isIn(members) || members.length >= size) return true;
       logger.info('waiting for the other members', { found: members.length, size });
-      await sleep(clock, lookMs);
-    }
+      return false;
+    };
+    if (isIn(members) && members.length < size) await poll(isSettled, { clock, interval: lookMs });
     if (!isIn(members)) throw discoveryFailed(`the cluster "${service.token}" already has its ${size} members`);
     return members.map(({ member }) => member).join(',');
   } finally {
@@ -115,8 +116,8 @@ class Registry {
     for (const channel of this.#channels) channel.close();
   }
 
-  async #ask<T>(call: (kv: KvClient, options: CallOptions) => Promise<T>): Promise<T> {
-    for (;;) {
+  #ask<T>(call: (kv: KvClient, options: CallOptions) => Promise<T>): Promise<T> {
+    const askEach = async (): Promise<T> => {
       for (const channel of this.#channels) {
         try {
           return await this.#askOne(channel, call);
@@ -125,8 +126,9 @@ class Registry {
           this.#logger.warn('the discovery service is not responding', fields);
         }
       }
-      await sleep(this.#clock, retryMs);
-    }
+      throw discoveryFailed('no endpoint responds');
+    };
+    return retry(askEach, { clock: this.#clock, backoff: 2000 });
   }
 
   async #askOne<T>(channel: Channel, call: (kv: KvClient, options: CallOptions) => Promise<T>): Promise<T> {

@@ -3,7 +3,7 @@
  * other members' and exits if they differ. While the cluster runs, the leader periodically compares all members, and
  * raises the CORRUPT alarm for a member that differs. As in etcd, all checks are off unless flags enable them.
  */
-import { type Clock, type Logger, OperatingError, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, OperatingError, errorMessageOf, repeat } from '@flotilla/base';
 import type { NodeId } from '@flotilla/raft';
 import { etcdserverpb, fromUnsignedId, isRpcError } from '@flotilla/wire';
 import type { Leadership } from '../driver/leadership.ts';
@@ -154,9 +154,8 @@ export class CorruptionChecks {
 
   async #askHash(id: NodeId, revision: number, connectDeadlineMs: number): ReturnType<typeof hashMemberState> {
     const { transport, clock, requestTimeoutMs, logger, signal } = this.#options;
-    while (!signal.aborted && !transport.connected(id) && clock.monotonicMs() < connectDeadlineMs) {
-      await sleep(clock, connectMs, signal);
-    }
+    const mayAsk = (): boolean => transport.connected(id) || clock.monotonicMs() >= connectDeadlineMs;
+    if (!mayAsk()) await repeat(() => (mayAsk() ? 'stop' : undefined), { clock, signal, periodMs: connectMs });
     const timeout = new AbortController();
     const timer = clock.after(requestTimeoutMs, () => timeout.abort());
     try {

@@ -8,6 +8,7 @@
  * - `revision`: every five minutes, the history is compacted except for the configured number of newest revisions.
  */
 import type { Clock, Logger, Timer } from '@flotilla/base';
+import { isStoreError } from '@flotilla/mvcc';
 import { isRpcError } from '@flotilla/wire';
 import type { AutoCompactionRule } from '../config/options.ts';
 
@@ -84,7 +85,7 @@ async function compactTo({ compact, logger }: AutoCompactionOptions, revision: n
     return true;
   } catch (error) {
     if (!isRpcError(error)) throw error;
-    if (error.message.endsWith('required revision has been compacted')) return true;
+    if (isStoreError(error, 'compacted')) return true;
     logger.warn('automatic compaction failed', { revision, reason: error.message });
     return false;
   }

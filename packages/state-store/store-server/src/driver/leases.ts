@@ -18,7 +18,7 @@ import type { StateMachine } from './state-machine.ts';
 
 const expiriesPerSecond = 1_000;
 /** Milliseconds before a failed lease query to the leader is retried. */
-const retryMs = 50;
+const askAgainMs = 50;
 
 export interface LeasesOptions {
   readonly machine: StateMachine;
@@ -112,7 +112,7 @@ export class Leases {
       }
       const leftMs = deadlineMs - clock.monotonicMs();
       if (caller.signal.aborted || leftMs <= 0) throw toRpcError('timeout');
-      await leadership.changed({ timeoutMs: Math.min(leftMs, retryMs), signal: caller.signal });
+      await leadership.changed({ timeoutMs: Math.min(leftMs, askAgainMs), signal: caller.signal });
     }
   }
 

@@ -9,7 +9,7 @@ import type { Raft } from '@flotilla/raft';
 import { type StoreErrorCode, toRpcError } from '@flotilla/mvcc';
 
 /** Milliseconds after which a ReadIndex round without a response is retried. */
-const retryMs = 500;
+const roundTimeoutMs = 500;
 /** Maximum number of reads that wait for a round, for its response or for the applied index. */
 const maxPending = 65_536;
 
@@ -141,7 +141,7 @@ export class Reads {
     const { requestTimeoutMs } = this.#options;
     const late = (reader: Reader | undefined): boolean =>
       reader !== undefined && reader.startedMs + requestTimeoutMs <= nowMs;
-    if (this.#round && this.#round.sentMs + retryMs <= nowMs) this.#abandonRound();
+    if (this.#round && this.#round.sentMs + roundTimeoutMs <= nowMs) this.#abandonRound();
     if (late(this.#waiting[0])) {
       this.#slowRounds++;
       for (const reader of this.#waiting.filter(late)) reader.reject(toRpcError('timeout'));

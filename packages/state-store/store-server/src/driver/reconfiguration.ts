@@ -37,7 +37,7 @@ import type { Leadership } from './leadership.ts';
 import type { ReconfigurationRules } from './reconfiguration-rules.ts';
 
 /** Milliseconds before a change is retried when no leader is known or the leader cannot accept the change yet. */
-const retryMs = 20;
+const leaderWaitMs = 20;
 /** Maximum number of pending membership changes on this member. Further requests are rejected. */
 const maxWaiting = 64;
 
@@ -183,7 +183,7 @@ export class Reconfiguration {
       if (acceptance === 'accepted') return undefined;
       if (acceptance !== 'later') return acceptance;
       waiting.term = 0;
-      await leadership.changed({ timeoutMs: retryMs });
+      await leadership.changed({ timeoutMs: leaderWaitMs });
     }
     return undefined;
   }

@@ -3,17 +3,16 @@
  * reads the current membership, so it is safe to repeat one whose outcome is unknown. A learner promotes itself, and so
  * finishes joining even if the process that added it has ended.
  */
-import { OperatingError, errorMessageOf, sleep, systemClock, timeoutSignal } from '@flotilla/base';
+import { OperatingError, errorMessageOf, systemClock, timeoutSignal, retry } from '@flotilla/base';
 import { RpcError, StatusCode } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import { addMember, promoteMember, removeMember } from '../services/cluster.ts';
 import { isLearner } from '../services/learner-rules.ts';
 
 const changeTimeoutMs = 60_000;
-const retryMs = 200;
 
 export function addLearner(member: Member, peerUrl: string, closing: AbortSignal): Promise<void> {
-  return retry(`add ${peerUrl}`, AbortSignal.any([closing, timeoutSignal(changeTimeoutMs)]), async () => {
+  return change(`add ${peerUrl}`, AbortSignal.any([closing, timeoutSignal(changeTimeoutMs)]), async () => {
     if ((await findMemberId(member, peerUrl)) !== undefined) return;
     await addMember(member, { peerURLs: [peerUrl], isLearner: true }, systemClock);
   });
@@ -21,7 +20,7 @@ export function addLearner(member: Member, peerUrl: string, closing: AbortSignal
 
 export function removePeer(member: Member, peerUrl: string, closing: AbortSignal): Promise<void> {
   let id: bigint | undefined;
-  return retry(`remove ${peerUrl}`, AbortSignal.any([closing, timeoutSignal(changeTimeoutMs)]), async () => {
+  return change(`remove ${peerUrl}`, AbortSignal.any([closing, timeoutSignal(changeTimeoutMs)]), async () => {
     const current = await findMemberId(member, peerUrl);
     id ??= current;
     if (id === undefined || id === member.settings.membership.self.id) throw new Error('no other member has this URL');
@@ -30,7 +29,7 @@ export function removePeer(member: Member, peerUrl: string, closing: AbortSignal
 }
 
 export function promoteSelf(member: Member, closing: AbortSignal): Promise<void> {
-  return retry('become a voter', closing, async () => {
+  return change('become a voter', closing, async () => {
     if (isLearner(member)) await promoteMember(member, member.settings.membership.self.id);
   });
 }
@@ -40,15 +39,13 @@ async function findMemberId({ reads, machine }: Member, peerUrl: string): Promis
   return [...machine.store.membership.members].find(([, { peerUrls }]) => peerUrls.includes(peerUrl))?.[0];
 }
 
-async function retry(action: string, signal: AbortSignal, attempt: () => Promise<void>): Promise<void> {
-  for (;;) {
-    try {
-      return await attempt();
-    } catch (error) {
-      const isTransient = error instanceof RpcError && error.status !== StatusCode.INVALID_ARGUMENT;
-      if (isTransient) await sleep(systemClock, retryMs, signal);
-      if (!isTransient || signal.aborted)
-        throw new OperatingError('MEMBERSHIP_CHANGE_FAILED', `failed to ${action}: ${errorMessageOf(error)}`);
-    }
-  }
+async function change(action: string, signal: AbortSignal, attempt: () => Promise<void>): Promise<void> {
+  let lastError: unknown;
+  const retries = (error: unknown): boolean => {
+    lastError = error;
+    return error instanceof RpcError && error.status !== StatusCode.INVALID_ARGUMENT;
+  };
+  await retry(attempt, { clock: systemClock, signal, backoff: 200, retries }).catch((error: unknown) => {
+    throw new OperatingError('MEMBERSHIP_CHANGE_FAILED', `failed to ${action}: ${errorMessageOf(lastError ?? error)}`);
+  });
 }

@@ -9,9 +9,9 @@ import {
   OperatingError,
   errorCodeOf,
   errorMessageOf,
-  sleep,
   systemClock,
   unlessAborted,
+  retry,
 } from '@flotilla/base';
 import { rejectLostData } from '../bootstrap/founded-marker.ts';
 import { askMembers } from '../bootstrap/members-query.ts';
@@ -28,8 +28,6 @@ interface Opening {
   readonly logger: Logger;
   readonly signal: AbortSignal;
 }
-
-const joinRetryMs = 500;
 
 export async function openMember(flags: StoreOptionValues, { logger, signal }: Opening): Promise<Store> {
   const settings = storeSettings(flags);
@@ -53,19 +51,17 @@ async function join(flags: StoreOptionValues, { logger, signal }: Opening): Prom
   const { caller } = await openMemberTls(settings, logger);
   const peerUrl = settings.membership.self.peerUrls.join();
   const remedy = `Call addMember('${peerUrl}') on a running member, or pass \`bootstrap: true\` to found a new store`;
-  let logged = '';
-  for (;;) {
-    try {
-      const members = await unlessAborted(findMemberList(settings, caller), signal);
-      return await startStore({ settings: storeSettings({ ...flags, 'initial-cluster': members }), logger });
-    } catch (error) {
-      if (errorCodeOf(error) !== 'JOIN_FAILED') throw error;
-      const reason = errorMessageOf(error);
-      if (reason !== logged) logger.warn('waiting to join the store', { reason, remedy });
-      logged = reason;
-    }
-    await sleep(systemClock, joinRetryMs, signal);
-  }
+  const attempt = async (): Promise<Store> => {
+    const members = await unlessAborted(findMemberList(settings, caller), signal);
+    return startStore({ settings: storeSettings({ ...flags, 'initial-cluster': members }), logger });
+  };
+  // An aborted signal fails the next attempt, with the code `ABORTED`.
+  return retry(attempt, {
+    clock: systemClock,
+    backoff: 500,
+    retries: (error) => errorCodeOf(error) === 'JOIN_FAILED',
+    warning: { logger, message: 'waiting to join the store', fields: { remedy } },
+  });
 }
 
 /**

@@ -3,15 +3,7 @@
  * and talk to each other and to clients over real sockets. Their data is kept in a directory or in memory.
  */
 import { join } from 'node:path';
-import {
-  OperatingError,
-  endAfter,
-  findUnknownOptions,
-  silentLogger,
-  sleep,
-  systemClock,
-  timeoutSignal,
-} from '@flotilla/base';
+import { OperatingError, endAfter, findUnknownOptions, silentLogger, systemClock, poll } from '@flotilla/base';
 import { type StateDirectory, createMemoryDatabases, createMemoryStateDirectory } from '@flotilla/mvcc';
 import { startStore as openMember } from '../store.ts';
 import { openDisk } from '../disk.ts';
@@ -189,15 +181,15 @@ function inMemory(): Pick<StoreOptions, 'files' | 'openDatabase' | 'openStateDir
 }
 
 async function untilLeader(candidates: () => readonly RestartableMember[], closed: AbortSignal): Promise<StoreMember> {
-  const signal = AbortSignal.any([closed, timeoutSignal(leaderTimeoutMs)]);
-  while (!signal.aborted) {
+  const findLeader = (): StoreMember | 'closed' | undefined => {
+    if (closed.aborted) return 'closed';
     const members = candidates();
     // A deposed leader may still think that it leads an older term, so accept only a leader of the newest term.
     const newestTerm = Math.max(...members.map((one) => one.term()));
-    const leader = members.find((one) => one.member.leads && one.term() === newestTerm);
-    if (leader) return leader.member;
-    await sleep(systemClock, leaderPollMs, signal);
-  }
+    return members.find((one) => one.member.leads && one.term() === newestTerm)?.member;
+  };
+  const leader = await poll(findLeader, { clock: systemClock, interval: leaderPollMs, timeoutMs: leaderTimeoutMs });
+  if (typeof leader === 'object') return leader;
   const reason = closed.aborted ? 'the store is closed' : 'a majority of the members must be running and connected';
   throw new OperatingError('NO_LEADER', `no member leads: ${reason}`);
 }

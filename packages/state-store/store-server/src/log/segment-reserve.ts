@@ -19,7 +19,7 @@ import {
   statfsSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type Clock, type Logger, errorMessageOf, removeOwnTree, sleep } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, removeOwnTree, poll } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { Files } from './files.ts';
 import { logName } from './wal-directory.ts';
@@ -128,8 +128,7 @@ function measureDisk({ directory }: SegmentReserveOptions): { readonly freeBytes
  */
 async function keepReserve(segment: string, options: SegmentReserveOptions, signal: AbortSignal): Promise<void> {
   try {
-    while (!signal.aborted && !(await refill(segment, options, signal)))
-      await sleep(options.clock, refillEveryMs, signal);
+    await poll(() => refill(segment, options, signal), { clock: options.clock, signal, interval: refillEveryMs });
   } catch (error) {
     if (!signal.aborted) warn(options, error);
   }

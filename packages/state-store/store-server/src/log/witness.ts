@@ -12,7 +12,7 @@
  * data, so it is recreated.
  */
 import { join } from 'node:path';
-import { allEnded, crc32 } from '@flotilla/base';
+import { allEnded, crc32, createLock } from '@flotilla/base';
 import type { EntryId } from '@flotilla/raft';
 import type { Files, OpenFile } from './files.ts';
 import { type MemberIdentity, dataCorruptError, foreignDirectoryError, unknownFormat } from './startup-errors.ts';
@@ -133,12 +133,7 @@ function openedWitness(file: OpenFile, identity: MemberIdentity, start: Slot): W
     ({ state, format } = next);
   };
   // A migration can end while the log is writing its mark.
-  let turn: Promise<unknown> = Promise.resolve();
-  const inTurn = (work: () => Promise<void>): Promise<void> => {
-    const result = turn.then(work);
-    turn = result.catch(() => 'its caller is told');
-    return result;
-  };
+  const lock = createLock();
   return {
     get state() {
       return state;
@@ -146,9 +141,9 @@ function openedWitness(file: OpenFile, identity: MemberIdentity, start: Slot): W
     get format() {
       return format;
     },
-    write: (next) => inTurn(() => put({ state: next, format })),
+    write: (next) => lock(() => put({ state: next, format })),
     raiseFormat: () =>
-      inTurn(async () => {
+      lock(async () => {
         // Both slots get the format, so that damage to one does not bring the earlier format back.
         await put({ state, format: dataFormat });
         await put({ state, format });

@@ -1,5 +1,5 @@
 /** Implements the `etcdserverpb.Watch` service by connecting each call to a stream of the member's watch hub. */
-import { type Clock, errorMessageOf } from '@flotilla/base';
+import { type Clock, errorMessageOf, createLock } from '@flotilla/base';
 import { type WatchStream, toRpcError } from '@flotilla/mvcc';
 import {
   type CallContext,
@@ -65,7 +65,7 @@ function guardWatch(
   context: CallContext,
 ): (request: WatchRequest) => void {
   let waiting = 0;
-  let last: Promise<void> = Promise.resolve();
+  const inOrder = createLock();
 
   const rejectionOf = async ({ key, range_end }: CreateRequest): Promise<string | undefined> => {
     try {
@@ -88,10 +88,7 @@ function guardWatch(
     if (waiting === 0 && !authentication.state.enabled) return stream.receive(request);
     if (waiting >= maxWaiting) return fail(toRpcError('busy'));
     waiting++;
-    last = last
-      .then(() => receive(request))
-      .catch(fail)
-      .finally(() => waiting--);
+    void inOrder(() => receive(request).catch(fail)).finally(() => waiting--);
   };
 }
 

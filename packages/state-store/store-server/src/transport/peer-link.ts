@@ -152,6 +152,7 @@ export class PeerLink {
       this.#welcome = false;
       if (signal.aborted) return;
       if (wasConnected && (await probePort(peer, attempt)) === 'refused') receiver.dead(peer.id);
+      // oxlint-disable-next-line mechanisms/no-sleep-loop -- a peer's restart resets the backoff and ends the pause
       await sleep(clock, this.#backoff.nextMs(), attempt);
     }
   }
@@ -216,6 +217,7 @@ export class PeerLink {
   #failed(error: unknown): void {
     const { receiver, self } = this.#options;
     if (isRpcError(error, StatusCode.DATA_LOSS)) receiver.expelled(error.message);
+    // oxlint-disable-next-line mechanisms/no-error-text -- the peer protocol defines this text
     if (isRpcError(error, StatusCode.PERMISSION_DENIED) && error.message === removedText(self)) receiver.removed();
     this.#logOnce('failed to connect to a peer', error);
   }

@@ -11,6 +11,7 @@
  * batches. No file is removed before the first synced batch, because the caller may still reject the database and must
  * then find it unchanged.
  */
+import { createLock } from '@flotilla/base';
 import { bytesToText } from '../../encoding/bytes.ts';
 import { type LevelDatabase, type LevelSnapshot, openLevelDatabase } from './level-database.ts';
 import { LiveValues } from './live-values.ts';
@@ -112,7 +113,7 @@ class DiskDatabase {
    */
   readonly #held = new Map<number, Set<LevelSnapshot>>();
   /** A promise that resolves when the last queued write has finished. It ensures that only one write runs at a time. */
-  #turn: Promise<unknown> = Promise.resolve();
+  readonly #lock = createLock();
   #isClosed = false;
 
   constructor({ level, files, live }: Parts) {
@@ -131,7 +132,7 @@ class DiskDatabase {
   }
 
   batch(changes: readonly RowChange[], { sync }: { readonly sync: boolean }): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#exclusively(async () => {
       const large = largeValues(changes);
       const moved = large.length > 0 || sync ? await this.#take(mostInUse, changes) : [];
       await this.#write(changes, { large, moved, sync });
@@ -152,20 +153,20 @@ class DiskDatabase {
   }
 
   async compact(): Promise<void> {
-    await this.#inTurn(() => this.#files.endCurrent());
+    await this.#exclusively(() => this.#files.endCurrent());
     const moveSome = async (): Promise<boolean> => {
       const moved = await this.#take(mostInUseCompacted, []);
       if (moved.length > 0) await this.#write([], { large: [], moved, sync: true });
       return moved.length > 0;
     };
-    while (await this.#inTurn(moveSome));
+    while (await this.#exclusively(moveSome));
     await this.batch([], { sync: true });
     await this.#level.compact();
   }
 
   async close(): Promise<void> {
     if (this.#isClosed) return;
-    await this.#inTurn(async () => {
+    await this.#exclusively(async () => {
       this.#isClosed = true;
       await this.#files.close();
       await this.#level.close();
@@ -176,13 +177,11 @@ class DiskDatabase {
     if (this.#isClosed) throw stateDamaged('the database is not open');
   }
 
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#turn.then(() => {
+  #exclusively<T>(work: () => Promise<T>): Promise<T> {
+    return this.#lock(() => {
       this.#mustBeOpen();
       return work();
     });
-    this.#turn = result.catch(() => undefined);
-    return result;
   }
 
   #placed(encoded: Uint8Array | undefined): Uint8Array | undefined {

@@ -166,6 +166,7 @@ export function stateLocked(directory: string, cause?: unknown): OperatingError 
 
 /** Prefixes an OperatingError's message with the database's directory, unless the message already contains it. */
 export function rejectedAt(directory: string, error: unknown): unknown {
+  // oxlint-disable-next-line mechanisms/no-error-text -- it only avoids naming the directory twice
   if (!(error instanceof OperatingError) || error.message.includes(directory)) return error;
   return new OperatingError(error.code, `${directory}: ${error.message}`, { cause: error });
 }

@@ -9,8 +9,7 @@
 import { readFileSync } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setImmediate as nextTurn } from 'node:timers/promises';
-import { errorCodeOf } from '@flotilla/base';
+import { errorCodeOf, yieldToEventLoop } from '@flotilla/base';
 import { stateDamaged, stateLocked } from '../format/rows.ts';
 import { type LevelFile, loadCodecs } from './level-file.ts';
 import { liveTables } from './manifest.ts';
@@ -21,7 +20,7 @@ import { readTables, unreadableFileError } from './table-reader.ts';
  * The number of bytes to verify before yielding to the event loop, unless a single block is longer. That takes about
  * two milliseconds.
  */
-const turnBytes = 1024 * 1024;
+const sliceBytes = 1024 * 1024;
 
 /**
  * Verifies all live tables of the LevelDB database in `directory`. Does nothing if there is no database yet.
@@ -37,7 +36,7 @@ export async function checkTables(directory: string): Promise<void> {
     manifest = await readWhole(path);
     const codecs = await loadCodecs();
     const tables = liveTables({ path, bytes: manifest, codecs });
-    for await (const table of readTables(directory, tables)) await checkInTurns({ ...table, codecs });
+    for await (const table of readTables(directory, tables)) await checkInSlices({ ...table, codecs });
   } catch (error) {
     // The error may be due to another process that has the database open and removes files. Such a process first
     // updates the manifest or CURRENT, so a change there means "locked" rather than "damaged".
@@ -46,13 +45,13 @@ export async function checkTables(directory: string): Promise<void> {
   }
 }
 
-async function checkInTurns(table: LevelFile): Promise<void> {
+async function checkInSlices(table: LevelFile): Promise<void> {
   let checked = 0;
   for (const length of checkBlocks(table)) {
     checked += length;
-    if (checked < turnBytes) continue;
+    if (checked < sliceBytes) continue;
     checked = 0;
-    await nextTurn();
+    await yieldToEventLoop();
   }
 }
 
