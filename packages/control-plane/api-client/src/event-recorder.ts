@@ -22,6 +22,7 @@ import {
   sleep,
   systemClock,
   systemRandomness,
+  poll,
 } from '@flotilla/base';
 import type { LogSink } from './log-sink.ts';
 import type { ApiClient, ResourceClient } from './client/client.ts';
@@ -87,7 +88,7 @@ const urgentWaiting = maxWaiting / 2;
  */
 const waitingPerExtraBatch = 500;
 const triesMax = 16;
-const retryMs = { first: 500, most: 10_000 };
+const writeBackoff = { initialMs: 500, maxMs: 10_000, jitter: 0 };
 
 /** Tracks one Event object and counts how often the event has occurred. */
 interface Series {
@@ -156,11 +157,15 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
       return isUnreachable(error) ? [write] : [];
     }
   };
-  const writeWithRetries = async (writes: readonly PendingWrite[], tries = 1): Promise<void> => {
-    const unanswered = (await Promise.all(writes.map(attempt))).flat();
-    if (unanswered.length === 0 || tries === triesMax || flushing.signal.aborted) return;
-    await sleep(clock, Math.min(retryMs.first * 2 ** (tries - 1), retryMs.most), flushing.signal);
-    if (!closing.signal.aborted) await writeWithRetries(unanswered, tries + 1);
+  const writeWithRetries = async (writes: readonly PendingWrite[]): Promise<void> => {
+    let [unanswered, tries] = [writes, 0];
+    const writeAll = async (): Promise<boolean> => {
+      if (tries > 0 && closing.signal.aborted) return true;
+      unanswered = (await Promise.all(unanswered.map(attempt))).flat();
+      return unanswered.length === 0 || ++tries === triesMax || flushing.signal.aborted;
+    };
+    // A flush ends the pause, and the writes then get one last attempt.
+    await poll(writeAll, { clock, interval: writeBackoff, wakeSignal: flushing.signal });
   };
   const drain = async (): Promise<void> => {
     while (waiting.size > 0) {
@@ -169,6 +174,7 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
       await writeWithRetries(writes);
       const pauseMs = Math.min(pausePerWrite * (clock.monotonicMs() - startMs), pauseMaxMs);
       if (writes.length > 1 && pauseMs > 0 && waiting.size < urgentWaiting)
+        // oxlint-disable-next-line mechanisms/no-sleep-loop -- a rate limit
         await sleep(clock, pauseMs, flushing.signal);
     }
     writing = undefined;

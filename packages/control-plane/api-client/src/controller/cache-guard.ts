@@ -4,7 +4,7 @@
  * being deleted is not a problem: its caches count as empty.
  */
 import type { KubeObject } from '@flotilla/api';
-import { type Clock, type Logger, errorMessageOf, sleep, timeoutSignal, withAnySignal } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, sleep, timeoutSignal, withAnySignal, repeat } from '@flotilla/base';
 import type { ApiClient, InNamespace, ResourceType } from '../client/client.ts';
 import type { InformerOptions } from '../informer/informer.ts';
 import { isForbidden, isNotFound, isUnauthorized } from '../transport/errors.ts';
@@ -46,7 +46,7 @@ interface GuardOptions {
 
 const checkTimeoutMs = 10_000;
 const recheckMs = 30_000;
-const retryMs = 2000;
+const problemRecheckMs = 2000;
 
 export function createCacheGuard(options: GuardOptions): CacheGuard {
   const { client, declared, syncTimeoutMs, clock, logger } = options;
@@ -80,7 +80,7 @@ export function createCacheGuard(options: GuardOptions): CacheGuard {
       };
       // An API server that is starting may forbid a call by mistake, so a refusal is confirmed after a pause.
       const confirm = async (signal: AbortSignal): Promise<void> => {
-        await sleep(clock, retryMs, signal);
+        await sleep(clock, problemRecheckMs, signal);
         const found = await findProblem(source, { client, missing, signal });
         if (found?.isRefusal) resign(found);
       };
@@ -106,15 +106,20 @@ export function createCacheGuard(options: GuardOptions): CacheGuard {
 
   return {
     problem: () => problem,
-    async monitor(signal, isIdle) {
-      do {
-        if (problem || !isIdle()) await check(signal);
-        await sleep(clock, problem ? retryMs : recheckMs, signal);
-      } while (!signal.aborted);
-    },
-    async untilReadable(signal) {
-      for (await check(signal); problem && !signal.aborted; await check(signal)) await sleep(clock, retryMs, signal);
-    },
+    monitor: (signal, isIdle) =>
+      repeat(
+        async () => {
+          if (problem || !isIdle()) await check(signal);
+          return problem && { delayMs: problemRecheckMs };
+        },
+        { clock, signal, periodMs: recheckMs },
+      ),
+    untilReadable: (signal) =>
+      repeat(() => check(signal).then(() => (problem ? undefined : 'stop')), {
+        clock,
+        signal,
+        periodMs: problemRecheckMs,
+      }),
     guard: (setup, giveWay) => (term) => setup(guardTerm(term, giveWay)),
   };
 }

@@ -6,7 +6,7 @@
  * own selectors, which needs no further permission. No watch is restarted, and nothing is written into a cache.
  */
 import { type KubeObject, matchesLabels, parseLabelSelector } from '@flotilla/api';
-import { errorMessageOf, isRecord, sleep, unlessAborted, withAnySignal } from '@flotilla/base';
+import { errorMessageOf, isRecord, unlessAborted, withAnySignal, retry } from '@flotilla/base';
 import type { InNamespace, ObjectName } from '../client/client.ts';
 import { nameKey } from '../client/keys.ts';
 import type { Informer } from '../informer/informer.ts';
@@ -30,7 +30,6 @@ type WaitContext = Pick<ControllerTerm, 'client' | 'clock' | 'logger' | 'signal'
 
 /** The limit is longer than it takes to notice and replace a dead watch. */
 const waitMaxMs = 60_000;
-const listRetryMs = 1000;
 
 /** Resolves when the caches have seen the writes, after `waitMaxMs`, or when the term ends. Never rejects. */
 export async function untilCached(
@@ -88,13 +87,7 @@ async function expectFromList(cache: ScopedCache, at: ObjectName, context: WaitC
   const byName = `metadata.name=${at.name.replaceAll(/[\\,=]/g, '\\$&')}`;
   const fieldSelector = cache.fieldSelector ? `${byName},${cache.fieldSelector}` : byName;
   const request = { namespace: at.namespace, labelSelector: cache.labelSelector, fieldSelector, signal };
-  for (;;) {
-    try {
-      const { items, resourceVersion } = await client.resource(cache.informer.type).list(request);
-      return { revision: Number(items[0]?.metadata.resourceVersion ?? resourceVersion), isSelected: items.length > 0 };
-    } catch (error) {
-      await sleep(clock, listRetryMs, signal);
-      if (signal.aborted) throw error;
-    }
-  }
+  const list = () => client.resource(cache.informer.type).list(request);
+  const { items, resourceVersion } = await retry(list, { clock, signal, backoff: 1000 });
+  return { revision: Number(items[0]?.metadata.resourceVersion ?? resourceVersion), isSelected: items.length > 0 };
 }

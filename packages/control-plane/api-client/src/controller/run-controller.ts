@@ -11,9 +11,9 @@ import {
   type Running,
   createLogger,
   createTaskGroup,
-  sleep,
   systemClock,
   withAnySignal,
+  repeat,
 } from '@flotilla/base';
 import { Metrics, workQueueMetrics } from '@flotilla/base/metrics';
 import type { ApiClient } from '../client/client.ts';
@@ -154,13 +154,15 @@ async function runReplica<T extends KubeObject>(
     const onStartedLeading = (leader: LeaderTerm): Promise<void> => lead(leader, guarded);
     const election = { name, leaseNamespace, identity, ttlSeconds, replication, endsTermOnExpiry };
     const elector = createLeaderElector({ ...election, ...common, onStartedLeading });
-    for (; !signal.aborted; resigned = new AbortController()) {
+    const campaign = async (): Promise<void> => {
+      if (resigned.signal.aborted) await guard?.untilReadable(signal);
+      if (signal.aborted) return;
+      resigned = new AbortController();
       logger.info('waiting to lead', { election: name, identity });
       await withAnySignal([signal, resigned.signal], (either) => elector.run(either));
-      // This pause is longer than the interval at which a standby polls a plain Lease.
-      await sleep(clock, (ttlSeconds * 1000) / 3, signal);
-      if (!signal.aborted) await guard?.untilReadable(signal);
-    }
+    };
+    // The pause after a resignation is longer than the interval at which a standby polls a plain Lease.
+    await repeat(campaign, { clock, signal, periodMs: (ttlSeconds * 1000) / 3 });
   } catch (error) {
     if (!signal.aborted) throw error;
   } finally {

@@ -13,8 +13,8 @@ import {
   type Logger,
   type TaskGroup,
   createTaskGroup,
-  sleep,
   systemClock,
+  within,
 } from '@flotilla/base';
 import type { WorkQueueMetrics } from '@flotilla/base/metrics';
 import type { ApiClient, ResourceType } from '../client/client.ts';
@@ -154,13 +154,8 @@ export async function runTerm(leader: Pick<LeaderTerm, 'client' | 'signal'>, opt
     leader.signal.removeEventListener('abort', end);
     await tasks.close();
     for (const cleanup of cleanups) cleanup();
-    if (options.shutdown?.aborted) await flushEvents(recorder);
+    if (options.shutdown?.aborted)
+      await within(recorder.flush(), { clock: systemClock, timeoutMs: eventFlushTimeoutMs });
     recorder.close();
   }
-}
-
-async function flushEvents(recorder: EventRecorder): Promise<void> {
-  const flushed = new AbortController();
-  await Promise.race([recorder.flush(), sleep(systemClock, eventFlushTimeoutMs, flushed.signal)]);
-  flushed.abort();
 }

@@ -2,7 +2,7 @@
  * The individual steps that one candidate takes in a `flotilla.v1` leader election. `fenced-election.ts` runs the steps
  * in order.
  */
-import { type Backoff, createBackoff, errorMessageOf, sleep, untilSharedMoment } from '@flotilla/base';
+import { errorMessageOf, untilSharedMoment, retry } from '@flotilla/base';
 import type { CampaignResult, ElectionService } from '../transport/election-service.ts';
 import { isForbidden, isLeaderFenced, isUnimplemented, unlessNotFound } from '../transport/errors.ts';
 import { type ElectionOptions, campaignFailureLevel, leaseSecondsFor } from './election.ts';
@@ -44,15 +44,16 @@ export interface FencedCandidate {
   acquireLock(victory: Victory, signal: AbortSignal): Promise<Acquisition | undefined>;
   /** Retries a call until it succeeds, the signal is aborted, or it fails with an error that a retry cannot fix. */
   retrying<T>(call: () => Promise<T>, signal: AbortSignal): Promise<T>;
-  createPauses(): Backoff;
 }
+
+/** The pauses between the attempts of a campaign. */
+export const campaignBackoff = { initialMs: 100, maxMs: 1000 };
 
 export function createFencedCandidate(elections: ElectionService, options: ElectionOptions): FencedCandidate {
   const { client, name, identity, ttlSeconds, replication, clock, randomness, logger } = options;
   const usualLockSeconds = Math.min(Math.max(leaseObjectMinSeconds, leaseObjectTtls * ttlSeconds), int32Max);
   let lockSeconds = usualLockSeconds;
   const lock = createLeaseLock({ ...options, durationSeconds: () => lockSeconds, isFenced: true });
-  const createPauses = (): Backoff => createBackoff({ initialMs: 100, maxMs: 1000 }, randomness);
   /** The IDs of this process's earlier leases. They may still exist, because revoking a lease is best effort. */
   const earlierLeases = new Set<bigint>();
   /**
@@ -72,19 +73,18 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
       ? { ttlSeconds: stretch.ttlSeconds(), usualSeconds: ttlSeconds, onLost: stretch.note }
       : { ttlSeconds: leaseSecondsFor(options), endsEarly: options.endsTermOnExpiry };
 
-  const retrying: FencedCandidate['retrying'] = async (call, signal) => {
-    const pauses = createPauses();
-    for (let attempt = 1; ; attempt++) {
-      try {
-        return await call();
-      } catch (error) {
-        if (signal.aborted || isUnimplemented(error) || isLeaderFenced(error)) throw error;
-        const level = campaignFailureLevel(error, attempt);
-        logger[level]('failed to campaign; retrying', { election: name, reason: errorMessageOf(error) });
-        await sleep(clock, pauses.nextMs(), signal);
-      }
-    }
-  };
+  const retrying: FencedCandidate['retrying'] = (call, signal) =>
+    retry(call, {
+      clock,
+      randomness,
+      signal,
+      backoff: campaignBackoff,
+      retries: (error) => !signal.aborted && !isUnimplemented(error) && !isLeaderFenced(error),
+      onRetry(error, attempt) {
+        const fields = { election: name, reason: errorMessageOf(error) };
+        logger[campaignFailureLevel(error, attempt)]('failed to campaign; retrying', fields);
+      },
+    });
 
   /**
    * Revokes the current leader's lease if it is an earlier lease of this replica, and repeats that for the next leader.
@@ -112,7 +112,6 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
       deadlineMs: 0.9 * lockSeconds * 1000,
     }),
     retrying,
-    createPauses,
     async campaign(stopped) {
       const granting = { ...chooseLease(), elections, clock, logger, signal: stopped };
       const session = await retrying(() => openLeaseSession(granting), stopped);

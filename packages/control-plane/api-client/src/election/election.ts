@@ -2,7 +2,7 @@
  * The interface between the leader elector and an election method. There are two methods: `fenced-election.ts` uses the
  * `flotilla.v1` service, and `plain-election.ts` uses only a Lease object.
  */
-import { type Clock, type Logger, type Randomness, errorCodeOf, sleep, untilSharedMoment } from '@flotilla/base';
+import { type Clock, type Logger, type Randomness, errorCodeOf, untilSharedMoment, repeat } from '@flotilla/base';
 import type { ApiClient } from '../client/client.ts';
 import { longLeaseSeconds } from '../renewal/backup-renewal.ts';
 import { isForbidden, isNotFound, isUnauthorized } from '../transport/errors.ts';
@@ -46,8 +46,8 @@ export function leaseSecondsFor({
  * give it up when a second replica appears. Returns the reason to log when the lease is given up.
  */
 export async function untilReplicated({ replication, clock }: ElectionOptions, signal: AbortSignal): Promise<string> {
-  while (!signal.aborted && replication?.isSoleReplica() === true)
-    await sleep(clock, untilSharedMoment(clock, 2000), signal);
+  const check = () => (replication?.isSoleReplica() === true ? { delayMs: untilSharedMoment(clock, 2000) } : 'stop');
+  await repeat(check, { clock, signal, periodMs: 2000 });
   return 'a second replica needs a short lease';
 }
 

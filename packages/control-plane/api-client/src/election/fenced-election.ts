@@ -7,11 +7,11 @@
  * While such a component holds the Lease object, this candidate does not campaign. The server rejects unfenced writes
  * from a user that is a candidate, and the holder may authenticate as the same user.
  */
-import { errorMessageOf, sleep } from '@flotilla/base';
+import { endAfter, retry, poll } from '@flotilla/base';
 import type { ElectionService } from '../transport/election-service.ts';
 import { isUnimplemented } from '../transport/errors.ts';
-import { type Victory, createFencedCandidate } from './candidate.ts';
-import type { Election, ElectionOptions } from './election.ts';
+import { campaignBackoff, createFencedCandidate } from './candidate.ts';
+import type { Election, ElectionOptions, Leadership } from './election.ts';
 import { keepLeadership } from './fenced-leadership.ts';
 
 /**
@@ -21,37 +21,40 @@ import { keepLeadership } from './fenced-leadership.ts';
 const pollMs = 2000;
 
 export function fencedElection(elections: ElectionService, options: ElectionOptions): Election {
-  const { name, clock, logger } = options;
+  const { name, clock, randomness, logger } = options;
   const candidate = createFencedCandidate(elections, options);
 
   const untilLeaseIsFree = async (signal: AbortSignal): Promise<void> => {
-    for (let polls = 0; await candidate.retrying(() => candidate.lock.isHeldByAnother(signal), signal); polls++) {
-      if (polls === 0) logger.info('another candidate holds the Lease; waiting', { election: name });
-      await sleep(clock, pollMs, signal);
-      signal.throwIfAborted();
+    let polls = 0;
+    const isFree = async (): Promise<boolean> => {
+      const isHeld = await candidate.retrying(() => candidate.lock.isHeldByAnother(signal), signal);
+      if (isHeld && polls++ === 0) logger.info('another candidate holds the Lease; waiting', { election: name });
+      return !isHeld;
+    };
+    await poll(isFree, { clock, signal, interval: pollMs });
+  };
+
+  const campaign = async (signal: AbortSignal): Promise<Leadership> => {
+    for (;;) {
+      await untilLeaseIsFree(signal);
+      const victory = await candidate.campaign(signal);
+      const acquisition = await candidate
+        .acquireLock(victory, signal)
+        .catch((error: unknown) => endAfter(error, [() => victory.session.close()]));
+      if (acquisition) return keepLeadership({ victory, acquisition }, { ...options, candidate, stopped: signal });
+      await victory.session.close();
     }
   };
 
   return {
-    async win(signal) {
-      const pauses = candidate.createPauses();
-      for (;;) {
-        signal.throwIfAborted();
-        await untilLeaseIsFree(signal);
-        let victory: Victory | undefined;
-        try {
-          victory = await candidate.campaign(signal);
-          const acquisition = await candidate.acquireLock(victory, signal);
-          if (acquisition) return keepLeadership({ victory, acquisition }, { ...options, candidate, stopped: signal });
-          await victory.session.close();
-        } catch (error) {
-          await victory?.session.close();
-          if (isUnimplemented(error)) throw error;
-          if (!signal.aborted)
-            logger.warn('restarting the campaign', { election: name, reason: errorMessageOf(error) });
-          await sleep(clock, pauses.nextMs(), signal);
-        }
-      }
-    },
+    win: (signal) =>
+      retry(() => campaign(signal), {
+        clock,
+        randomness,
+        signal,
+        backoff: campaignBackoff,
+        retries: (error) => !isUnimplemented(error),
+        warning: { logger, message: 'restarting the campaign', fields: { election: name } },
+      }),
   };
 }

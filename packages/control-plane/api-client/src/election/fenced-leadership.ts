@@ -12,7 +12,7 @@
  * the leader has not won again.
  */
 import type { Lease } from '@flotilla/api';
-import { errorMessageOf, sleep } from '@flotilla/base';
+import { errorMessageOf, poll } from '@flotilla/base';
 import { parseResourceVersion } from '../client/keys.ts';
 import { longLeaseSeconds } from '../renewal/backup-renewal.ts';
 import { isLeaderFenced } from '../transport/errors.ts';
@@ -177,10 +177,8 @@ async function untilRivalHoldsLock(
   { candidate, identity, clock }: LeadershipContext,
   signal: AbortSignal,
 ): Promise<void> {
-  while ((await candidate.retrying(() => candidate.lock.holder(signal), signal)) === identity) {
-    await sleep(clock, rivalPollMs, signal);
-    signal.throwIfAborted();
-  }
+  const hasRival = async () => (await candidate.retrying(() => candidate.lock.holder(signal), signal)) !== identity;
+  await poll(hasRival, { clock, signal, interval: rivalPollMs });
 }
 
 function keptItsHolder(before: Lease, { lease, followsUnfenced }: Acquisition): boolean {

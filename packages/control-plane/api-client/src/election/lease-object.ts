@@ -8,7 +8,7 @@
  * fenced predecessor, because the predecessor's writes already fail.
  */
 import { type Lease, fencedRenewalAnnotation, leases, microTimestamp } from '@flotilla/api';
-import { type Timer, errorMessageOf, sleep } from '@flotilla/base';
+import { type NextRound, type Timer, errorMessageOf, repeat } from '@flotilla/base';
 import type { ApiClient } from '../client/client.ts';
 import { isConflict, isLeaderFenced, isNotFound, unlessNotFound } from '../transport/errors.ts';
 import type { ElectionOptions } from './election.ts';
@@ -53,7 +53,7 @@ export interface LeaseLockOptions extends ElectionOptions {
 export function createLeaseLock(options: LeaseLockOptions): LeaseLock {
   const { name, leaseNamespace: namespace, identity, ttlSeconds, durationSeconds, isFenced, clock, logger } = options;
   const resource = options.client.resource(leases);
-  const retryMs = (ttlSeconds * 1000) / 5;
+  const retryPeriodMs = (ttlSeconds * 1000) / 5;
   let observed: { readonly resourceVersion: string | undefined; readonly atMs: number } | undefined;
   /** The Lease as it was last written. Caching it lets the next renewal skip a read. */
   let written: Lease | undefined;
@@ -99,22 +99,24 @@ export function createLeaseLock(options: LeaseLockOptions): LeaseLock {
       const signal = AbortSignal.any([released, expired.signal]);
       const setDeadline = (): Timer => clock.after(renewedMs + deadlineMs - clock.monotonicMs(), () => expired.abort());
       let deadline = setDeadline();
-      await sleep(clock, delayMs(), signal);
-      while (!signal.aborted) {
+      let isTaken = false;
+      const renew = async (): Promise<NextRound> => {
         try {
-          const renewed = await acquire(client, signal);
+          isTaken = !(await acquire(client, signal));
+          if (isTaken) return 'stop';
           deadline.cancel();
-          if (!renewed) return 'another candidate holds the Lease';
           deadline = setDeadline();
-          await sleep(clock, delayMs(), signal);
+          return { delayMs: delayMs() };
         } catch (error) {
           if (isLeaderFenced(error)) expired.abort();
           if (!signal.aborted)
             logger.debug('failed to renew the Lease', { election: name, reason: errorMessageOf(error) });
-          await sleep(clock, retryMs, signal);
+          return undefined;
         }
-      }
+      };
+      await repeat(renew, { clock, signal, initialDelayMs: delayMs(), periodMs: retryPeriodMs });
       deadline.cancel();
+      if (isTaken) return 'another candidate holds the Lease';
       return released.aborted ? 'released' : 'failed to renew the Lease';
     },
     async release(signal) {

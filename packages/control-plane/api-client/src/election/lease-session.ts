@@ -12,6 +12,7 @@ import {
   sleep,
   timeoutSignal,
   untilSharedMoment,
+  repeat,
 } from '@flotilla/base';
 import { type BackupRenewal, startBackupRenewal } from '../renewal/backup-renewal.ts';
 import type { ElectionService } from '../transport/election-service.ts';
@@ -124,17 +125,14 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
       expiry = expireIn(trustedMs - ageMs());
     }
   };
-  const keepAlive = async (): Promise<void> => {
-    while (!stop.signal.aborted) {
-      try {
-        await keepAliveOnce();
-      } catch (error) {
-        if (!stop.signal.aborted) logger.debug('keep-alive was interrupted', { reason: errorMessageOf(error) });
-      }
-      await sleep(clock, reopenMs, stop.signal);
-    }
+  const onInterrupted = (error: unknown): void => {
+    if (!stop.signal.aborted) logger.debug('keep-alive was interrupted', { reason: errorMessageOf(error) });
   };
-  const running = keepAlive();
+  const running = repeat(() => keepAliveOnce().catch(onInterrupted), {
+    clock,
+    signal: stop.signal,
+    periodMs: reopenMs,
+  });
 
   const close = async (): Promise<void> => {
     stop.abort();
@@ -186,6 +184,7 @@ async function* ticksEvery({ periodMs, clock, signal, onTick }: Ticking): AsyncG
   while (!signal.aborted) {
     onTick(clock.monotonicMs());
     yield;
+    // oxlint-disable-next-line mechanisms/no-sleep-loop -- a generator paces the keep-alive stream
     await sleep(clock, untilSharedMoment(clock, periodMs), signal);
   }
 }

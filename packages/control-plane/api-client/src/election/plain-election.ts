@@ -5,7 +5,7 @@
  * two thirds of the Lease's duration.
  */
 import { type Lease, leases } from '@flotilla/api';
-import { errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
+import { errorMessageOf, timeoutSignal, poll } from '@flotilla/base';
 import { parseResourceVersion } from '../client/keys.ts';
 import { leaseFenceOf } from '../transport/lease-fence.ts';
 import {
@@ -21,7 +21,7 @@ import { awaitBestEffort, revokeTimeoutMs } from './lease-session.ts';
 
 export function plainElection(options: ElectionOptions): Election {
   const { client, name, ttlSeconds, clock, randomness, logger } = options;
-  const retryMs = (ttlSeconds * 1000) / 5;
+  const retryPeriodMs = (ttlSeconds * 1000) / 5;
 
   /** Warns if the server accepts a dry run with the fence of a term that never existed. */
   const warnIfUnfenced = async (lease: Lease, signal: AbortSignal): Promise<void> => {
@@ -36,7 +36,7 @@ export function plainElection(options: ElectionOptions): Election {
     const stop = new AbortController();
     const held = lock.hold(
       client,
-      { delayMs: () => retryMs, deadlineMs: (durationSeconds * 1000 * 2) / 3 },
+      { delayMs: () => retryPeriodMs, deadlineMs: (durationSeconds * 1000 * 2) / 3 },
       stop.signal,
     );
     return {
@@ -56,21 +56,24 @@ export function plainElection(options: ElectionOptions): Election {
     async win(signal) {
       const durationSeconds = leaseSecondsFor(options);
       const lock = createLeaseLock({ ...options, durationSeconds: () => durationSeconds, isFenced: false });
-      for (let attempt = 1; ; attempt++) {
-        signal.throwIfAborted();
+      let attempt = 0;
+      const acquire = async (): Promise<Leadership | undefined> => {
+        attempt++;
         try {
           const acquired = await lock.acquire(client, signal);
-          if (acquired) {
-            await warnIfUnfenced(acquired.lease, AbortSignal.any([signal, timeoutSignal(Math.ceil(retryMs))]));
-            return leadershipOf(acquired.lease, lock, durationSeconds);
-          }
+          if (!acquired) return undefined;
+          await warnIfUnfenced(acquired.lease, AbortSignal.any([signal, timeoutSignal(Math.ceil(retryPeriodMs))]));
+          return leadershipOf(acquired.lease, lock, durationSeconds);
         } catch (error) {
           const level = campaignFailureLevel(error, attempt);
           if (!signal.aborted)
             logger[level]('failed to acquire the Lease', { election: name, reason: errorMessageOf(error) });
+          return undefined;
         }
-        await sleep(clock, retryMs * (1 + 0.2 * randomness.next()), signal);
-      }
+      };
+      // As in client-go, the jitter lengthens the period by up to a fifth.
+      const interval = { initialMs: 1.2 * retryPeriodMs, maxMs: 1.2 * retryPeriodMs, jitter: 1 / 6 };
+      return poll(acquire, { clock, randomness, signal, interval });
     },
   };
 }

@@ -63,7 +63,7 @@ const catchUpMsPerObject = 0.2;
 /** The number of objects in one page of a list, the same as in client-go. */
 const pageSize = 500;
 /** The interval at which a collection that is gone is listed again. */
-const goneRetryMs = 5000;
+const goneRelistMs = 5000;
 
 // oxlint-disable-next-line max-lines-per-function -- one list-and-watch loop
 export function createReflector<T extends KubeObject>(options: ReflectorOptions<T>): Reflector {
@@ -166,7 +166,7 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
   const waitAsEmpty = async (signal: AbortSignal): Promise<void> => {
     if (!isGone) sink.replace({ items: [], resourceVersion: '0', continue: '' });
     [isGone, version] = [true, undefined];
-    await sleep(clock, goneRetryMs, signal);
+    await sleep(clock, goneRelistMs, signal);
   };
 
   const isSinkFailure = (error: unknown): boolean => error instanceof Error && sinkFailures.has(error);
@@ -198,6 +198,7 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
           logger.warn(version === undefined ? 'list failed' : 'watch failed', fields);
           options.onFailure?.(error);
           if (isVersionLost(error)) version = undefined;
+          // oxlint-disable-next-line mechanisms/no-sleep-loop -- `catchUp` resets the backoff and ends the pause
           await sleep(clock, delayMs, either);
         }
       }

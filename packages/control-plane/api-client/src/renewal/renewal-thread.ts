@@ -8,7 +8,7 @@
  *   writes would fail too.
  */
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import { errorMessageOf, sleep, systemClock as clock, watchProgress } from '@flotilla/base';
+import { type NextRound, errorMessageOf, systemClock as clock, watchProgress, repeat } from '@flotilla/base';
 import { type ProcessorMeter, startProcessorMeter } from './processor-time.ts';
 import { renewAt } from './renewal-calls.ts';
 import { type LeaseToRenew, type RenewalOrder, msSinceRenewal, recordRenewal } from './renewal-order.ts';
@@ -35,12 +35,15 @@ parent.on('message', (order: RenewalOrder) => {
   if (isNew) void lookAfter(order.key);
 });
 
-async function lookAfter(key: number): Promise<void> {
-  for (let order = leases.get(key); order; order = leases.get(key)) {
+function lookAfter(key: number): Promise<void> {
+  const check = async (): Promise<NextRound> => {
+    const order = leases.get(key);
+    if (!order) return 'stop';
     const leftMs = order.ttlMs * overdueShare - msSinceRenewal(order.times);
     if (leftMs <= 0 && (await checkProgress()) === 'busy') await renew(order);
-    await sleep(clock, Math.max(leftMs, recheckMs));
-  }
+    return { delayMs: Math.max(leftMs, recheckMs) };
+  };
+  return repeat(check, { clock, periodMs: recheckMs });
 }
 
 /** Sends the renewal to all API servers in parallel, because the usual API server may run in the same busy process. */

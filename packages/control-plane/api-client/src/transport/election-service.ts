@@ -3,7 +3,6 @@
  * elector needs. The wire messages are etcd's. Lease IDs and revisions are converted from and to their wire types only
  * in this file.
  */
-import { setImmediate as yieldTurn } from 'node:timers/promises';
 import {
   type CallOptions as RpcOptions,
   type Channel,
@@ -15,7 +14,7 @@ import {
   toId,
   toSafeInteger,
 } from '@flotilla/wire';
-import { assert, decodeUtf8 } from '@flotilla/base';
+import { assert, decodeUtf8, yieldToEventLoop } from '@flotilla/base';
 import type { CallOptions, Fence } from './transport.ts';
 
 /** The result of a campaign that the candidate has won. */
@@ -129,7 +128,7 @@ export function grpcElections(channel: Channel, calls: GrpcCalls, access: () => 
       // When a candidate wins, the server sends a bookmark on each of its watches, to advance its informer caches.
       // Bookmarks that arrived in the same socket read as this response have not reached the informer caches yet, so
       // yield to the event loop first.
-      await yieldTurn();
+      await yieldToEventLoop();
       return {
         fence: { key: Uint8Array.from(leader.key ?? []), createRevision: toSafeInteger(leader.rev) },
         electedRevision: toSafeInteger(header?.revision),
@@ -139,6 +138,7 @@ export function grpcElections(channel: Channel, calls: GrpcCalls, access: () => 
     async readLeader(name, options) {
       const found = await calls.unary(options, true, (rpc) =>
         elections.Leader({ name: Buffer.from(name) }, rpc).catch((error: unknown) => {
+          // oxlint-disable-next-line mechanisms/no-error-text -- etcd's election protocol defines this text
           if (isRpcError(error) && error.message.includes('election: no leader')) return undefined;
           throw error;
         }),

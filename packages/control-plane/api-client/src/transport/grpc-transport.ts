@@ -250,6 +250,7 @@ function errorOf(target: string, error: unknown): Error {
   if (status !== undefined) return responseToApiError(500, parseJson(status), error);
   // A plain HTTP 403 is treated as UNIMPLEMENTED. kube-apiserver sees a gRPC method as an unknown URL path, and
   // responds with 403 to everyone except administrators.
+  // oxlint-disable-next-line mechanisms/no-error-text -- grpc-js gives the HTTP status only in its message
   switch (/HTTP status (code )?403$/u.test(error.message) ? StatusCode.UNIMPLEMENTED : error.status) {
     case StatusCode.UNIMPLEMENTED:
       return new OperatingError(

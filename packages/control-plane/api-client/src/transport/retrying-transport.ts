@@ -4,8 +4,8 @@
  * As in client-go, Retry-After is honored and the number of attempts is limited.
  */
 import { ApiError } from '@flotilla/api';
-import { type Clock, type Randomness, sleep } from '@flotilla/base';
-import { isAborted, isTooManyRequests } from './errors.ts';
+import { type Clock, type Randomness, retry } from '@flotilla/base';
+import { isTooManyRequests } from './errors.ts';
 import type { CallOptions, Transport } from './transport.ts';
 
 const triesMax = 10;
@@ -15,16 +15,18 @@ export function retryingTransport(
   { clock, randomness }: { readonly clock: Clock; readonly randomness: Randomness },
 ): Transport {
   const withRetries = async <T>({ signal }: CallOptions, call: () => Promise<T>): Promise<T> => {
-    for (let tries = 1; ; tries++) {
-      try {
-        return await call();
-      } catch (error) {
-        const seconds = waitOf(error);
-        if (seconds === 0 || tries === triesMax || isAborted(signal)) throw error;
-        // Jitter prevents calls that were throttled at the same time from being retried at the same time.
-        await sleep(clock, seconds * 1_000 * (1 + randomness.next() / 2), signal);
-        if (isAborted(signal)) throw error;
-      }
+    // Most calls succeed at once, and should not pay for a loop.
+    try {
+      return await call();
+    } catch (first) {
+      let last = first;
+      const retries = (error: unknown): boolean => waitOf((last = error)) > 0;
+      // Jitter prevents calls that were throttled at the same time from being retried at the same time.
+      const delayAfter = (error: unknown): number => waitOf(error) * 1_000 * (1 + randomness.next() / 2);
+      const attempt = (number: number): Promise<T> => (number === 1 ? Promise.reject(first as Error) : call());
+      return await retry(attempt, { clock, signal, maxAttempts: triesMax, retries, delayAfter }).catch(() => {
+        throw last;
+      });
     }
   };
   const { writeMany } = transport;

@@ -11,7 +11,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { secrets } from '@flotilla/api';
-import { type Clock, type Logger, errorMessageOf, sleep, stringifyExactJson } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, stringifyExactJson, repeat } from '@flotilla/base';
 import { type KeyPair, makeCertificate } from '@flotilla/base/certificate';
 import { isUsableCertificate } from '@flotilla/base/usable-certificate';
 import type { ApiClient, ObjectName } from '../client/client.ts';
@@ -41,7 +41,7 @@ export interface CertificateKeeper {
 const subject = { commonName: 'webhook' };
 /** A certificate is backdated for an API server whose clock is behind. */
 const backdateMs = 3_600_000;
-const conflictRetryMs = 50;
+const conflictPauseMs = 50;
 
 export function createCertificateKeeper(options: KeeperOptions): CertificateKeeper {
   const { client, holders, lifetimeMs, clock, logger } = options;
@@ -82,20 +82,20 @@ export function createCertificateKeeper(options: KeeperOptions): CertificateKeep
 
   return {
     async run(signal) {
-      while (!signal.aborted) {
-        let delayMs = periodMs;
+      const round = async (): Promise<{ delayMs: number }> => {
         try {
           await sync(signal);
           failure = undefined;
+          return { delayMs: periodMs };
         } catch (error) {
           const reason = errorMessageOf(error) + (isNotFound(error) ? ': apply the output of printManifests' : '');
-          if (isConflict(error)) delayMs = conflictRetryMs;
-          else if (!signal.aborted && reason !== failure) logger.warn('failed to sync the certificate', { reason });
-          if (!served) delayMs = Math.min(delayMs, 1000);
+          if (!isConflict(error) && !signal.aborted && reason !== failure)
+            logger.warn('failed to sync the certificate', { reason });
           failure = reason;
+          return { delayMs: Math.min(isConflict(error) ? conflictPauseMs : periodMs, served ? Infinity : 1000) };
         }
-        await sleep(clock, delayMs, signal);
-      }
+      };
+      await repeat(round, { clock, signal, periodMs });
     },
     problem() {
       if (served && expiryMs(served.certificate) > clock.wallMs()) return undefined;
