@@ -4,7 +4,6 @@
  * leadership was lost, or a controller hits a bug.
  */
 import { setMaxListeners } from 'node:events';
-import { setImmediate as yieldTurn } from 'node:timers/promises';
 import {
   type ApiClient,
   type LeaderTerm,
@@ -13,7 +12,7 @@ import {
   createWorkQueue,
   runWorkers,
 } from '@flotilla/api-client';
-import type { Clock } from '@flotilla/base';
+import { type Clock, createLock, createPacer } from '@flotilla/base';
 import type { Caches } from './caches/caches.ts';
 import { createChangeFeed } from './framework/change-feed.ts';
 import type { ControllerContext, ControllerDefinition } from './framework/controller.ts';
@@ -58,11 +57,11 @@ export async function runTerm(
   // Only controllers with `readsEverything` wait for the caches of all resources. The other controllers start without
   // them, so a broken custom resource cannot block those controllers.
   let everything: Promise<void> | undefined;
-  const takeTurn = createTurns(context.clock);
+  const mayStart = createStartGate(context.clock);
   const run = async (definition: ControllerDefinition): Promise<void> => {
     try {
       if (definition.readsEverything) await (everything ??= catchUp(everyResource));
-      await takeTurn();
+      await mayStart();
       if (!signal.aborted) await runController(definition, context, { ...term, signal });
     } catch (error) {
       failed.abort();
@@ -79,15 +78,9 @@ export async function runTerm(
  * Starting all controllers takes about 40 ms, and no request is sent until the event loop runs. Without yielding, the
  * Lease update and the first controllers' writes would wait until the last controller had started.
  */
-function createTurns(clock: Clock): () => Promise<void> {
-  let beganMs = clock.monotonicMs();
-  let line = Promise.resolve();
-  const yieldIfDue = async (): Promise<void> => {
-    if (clock.monotonicMs() - beganMs < startsMaxMs) return;
-    await yieldTurn();
-    beganMs = clock.monotonicMs();
-  };
-  return () => (line = line.then(yieldIfDue));
+function createStartGate(clock: Clock): () => Promise<void> {
+  const [lock, pace] = [createLock(), createPacer(clock, startsMaxMs)];
+  return () => lock(pace);
 }
 
 async function runController(

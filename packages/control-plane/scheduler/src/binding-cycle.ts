@@ -2,7 +2,7 @@
  * The scheduler's binding cycle, which takes a pod from its reservation on a node to a stored binding. It runs
  * concurrently with the scheduling of other pods.
  */
-import { type Clock, sleep } from '@flotilla/base';
+import { type Clock, within } from '@flotilla/base';
 import type { AnyPlugin, PermitAnswer, Placement } from './framework/plugin.ts';
 import type { Profile } from './framework/profile.ts';
 import type { Stopwatch } from './framework/stopwatch.ts';
@@ -79,12 +79,6 @@ async function answerWithin(
   timeoutMs: number,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
 ): Promise<PermitAnswer> {
-  const over = new AbortController();
-  const late = sleep(clock, timeoutMs, AbortSignal.any([signal, over.signal])).then((): PermitAnswer => ({
-    outcome: 'deny',
-    reason: 'timed out waiting for a permit',
-  }));
-  const first = await Promise.race([answer, late]);
-  over.abort();
-  return first;
+  const late = { outcome: 'deny', reason: 'timed out waiting for a permit' } as const;
+  return (await within(answer, { clock, timeoutMs, signal })) ?? late;
 }

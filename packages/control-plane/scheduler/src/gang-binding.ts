@@ -11,7 +11,7 @@
  */
 import { type Pod, type PodGroup, isFinished, isTerminating, pods } from '@flotilla/api';
 import { isConflict, keyOf, unlessNotFound } from '@flotilla/api-client';
-import { errorMessageOf, sleep } from '@flotilla/base';
+import { errorMessageOf, repeat } from '@flotilla/base';
 import { isFatal, untilAnswered } from './framework/api-writes.ts';
 import { type Wish, quorum } from './framework/group-cycle.ts';
 import type { Placement, QueuedPod } from './framework/plugin.ts';
@@ -60,11 +60,15 @@ export class GangBinding {
 
   async #end(wasCompleted: boolean): Promise<void> {
     const { clock, signal, nodes, queue } = this.#input;
-    let isComplete = wasCompleted;
-    for (let repairs = 0; !isComplete && this.#bound.length > 0 && repairs < repairsMax; repairs++) {
-      await sleep(clock, repairDelayMs, signal);
-      signal.throwIfAborted();
+    let [isComplete, repairs] = [wasCompleted, 0];
+    const next = () => (isComplete || this.#bound.length === 0 || repairs++ === repairsMax ? 'stop' : undefined);
+    const repair = async (): Promise<'stop' | undefined> => {
       isComplete = await this.#placeAgain({ isStrict: false });
+      return next();
+    };
+    if (next() !== 'stop') {
+      await repeat(repair, { clock, signal, initialDelayMs: repairDelayMs, periodMs: repairDelayMs });
+      signal.throwIfAborted();
     }
     if (isComplete) return this.#status.scheduled(this.#group);
     const message = `PodGroup ${keyOf(this.#group)} could not be bound as a whole: ${this.#obstacle}`;

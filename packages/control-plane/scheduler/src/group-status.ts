@@ -5,7 +5,7 @@
 import { type PodGroup, podGroups, timestamp } from '@flotilla/api';
 import { type ApiClient, keyOf, parseResourceVersion } from '@flotilla/api-client';
 import type { Clock, Logger } from '@flotilla/base';
-import { Turns, isFatal, isRefusal, untilAnswered } from './framework/api-writes.ts';
+import { WriteChains, isFatal, isRefusal, untilAnswered } from './framework/api-writes.ts';
 import type { Placement } from './framework/plugin.ts';
 import { decisionConditions, encodeDecision } from './gang-decision.ts';
 import { jobsWithLostSuccesses, lostSuccessesType } from './nodes/group-table.ts';
@@ -31,7 +31,7 @@ const jobsMax = 64;
 export class GroupStatus {
   readonly #input: Input;
   readonly #client: ApiClient;
-  readonly #turns = new Turns<void>();
+  readonly #writes = new WriteChains<void>();
   /** The response to the last write to each group, which is newer than the cache for a while. */
   readonly #written = new Map<string, PodGroup>();
 
@@ -116,7 +116,7 @@ export class GroupStatus {
   ): Promise<void> {
     const { namespace, name, uid, generation: observedGeneration } = group.metadata;
     const { clock, signal } = this.#input;
-    return this.#turns.take(keyOf(group), async () => {
+    return this.#writes.add(keyOf(group), async () => {
       const newest = this.newest(group);
       const set = wanted(newest).map((one) => ({
         ...one,

@@ -12,7 +12,7 @@ import {
   isNotFound,
   keyOf,
 } from '@flotilla/api-client';
-import { type Clock, type Logger, type Randomness, assert, errorMessageOf } from '@flotilla/base';
+import { type Clock, type Logger, type Randomness, assert, errorMessageOf, yieldToEventLoop } from '@flotilla/base';
 import { isFatal } from './framework/api-writes.ts';
 import { BindingCycles } from './binding-cycle.ts';
 import { type ClusterView, createClusterView } from './cluster-view.ts';
@@ -153,7 +153,7 @@ class Term {
     this.#queue.onReady(wake);
     this.#signal.addEventListener('abort', wake, { once: true });
     while (!this.#signal.aborted && !this.#failure) {
-      if (this.#scheduleSome()) await new Promise((resolve) => setImmediate(resolve));
+      if (this.#scheduleSome()) await yieldToEventLoop();
       else await this.#somethingToDo();
     }
     this.#signal.removeEventListener('abort', wake);

@@ -17,7 +17,15 @@ import {
   isUnreachable,
   withoutManagedFields,
 } from '@flotilla/api-client';
-import { type Clock, type TaskGroup, createTaskGroup, errorMessageOf, sleep, unlessAborted } from '@flotilla/base';
+import {
+  type Clock,
+  type TaskGroup,
+  createTaskGroup,
+  errorMessageOf,
+  unlessAborted,
+  repeat,
+  Wakeup,
+} from '@flotilla/base';
 import { type Cache, type CacheOptions, type Caches, cacheOver, readHints, qualifiedResourceName } from './caches.ts';
 
 /** A resource together with its cache. */
@@ -87,7 +95,7 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
   const ends = new Map<string, () => Promise<void>>();
   const waits = new Map<string, (revision: number, signal: AbortSignal) => Promise<void>>();
   const listeners = createServedListeners(all);
-  let wake = (): void => undefined;
+  const wakeup = new Wakeup();
   let isWoken = false;
   let discovered: () => void;
   const firstDiscovery = new Promise<void>((resolve) => {
@@ -110,7 +118,7 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
   };
   const wakeUp = (): void => {
     isWoken = true;
-    wake();
+    wakeup.wake();
   };
   const own = (type: ServedResource): Cache<KubeObject> => {
     const lean = { transform: withoutManagedFields, hints: readHints };
@@ -141,22 +149,21 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
     onServed: listeners.onServed,
     start(group) {
       group.run('discovery', async (signal) => {
-        while (!signal.aborted) {
-          const next = new AbortController();
-          wake = () => next.abort();
+        const discover = async (): Promise<{ delayMs: number }> => {
           // After a CRD or APIService change, discovery is repeated after a short delay, because the API server may
           // need a moment to serve the new resource.
-          let waitMs = isWoken ? settleMs : refreshMs;
+          const delayMs = isWoken ? settleMs : refreshMs;
           isWoken = false;
           try {
             await refresh(signal);
+            return { delayMs };
           } catch (error) {
-            if (signal.aborted) break;
-            if (!isUnreachable(error)) logger?.warn('discovery failed', { reason: errorMessageOf(error) });
-            waitMs = settleMs;
+            if (!signal.aborted && !isUnreachable(error))
+              logger?.warn('discovery failed', { reason: errorMessageOf(error) });
+            return { delayMs: settleMs };
           }
-          await sleep(clock, waitMs, signal, next.signal);
-        }
+        };
+        await repeat(discover, { clock, signal, periodMs: refreshMs, wakeup });
         await Promise.all([...ends.values()].map((end) => end()));
       });
     },

@@ -3,12 +3,12 @@
  * objects when a leadership term begins or a cache has been relisted.
  *
  * A resync of a large cluster takes many seconds, and nearly all of its reconciles find nothing to do. So it queues a
- * few keys in each turn of the event loop, and changes that arrive meanwhile are not held up. It begins with the
+ * few keys in each iteration of the event loop, and changes that arrive meanwhile are not held up. It begins with the
  * objects that changed most recently, because those include the ones that changed while no controller was running.
  */
-import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { type KubeObject, pods } from '@flotilla/api';
 import type { ResourceType, WorkQueue } from '@flotilla/api-client';
+import { yieldToEventLoop } from '@flotilla/base';
 import { type Caches, qualifiedResourceName } from '../caches/caches.ts';
 import type { Change, Concerns, ControllerContext } from './controller.ts';
 
@@ -28,7 +28,7 @@ interface ChangeFeed {
 type KeysByObject = Iterable<Iterable<string>>;
 
 /** A resync yields to the event loop when it has queued this many keys, or has looked at this many objects. */
-const turnLimits = { keys: 64, objects: 1000 };
+const sliceLimits = { keys: 64, objects: 1000 };
 
 export function createChangeFeed(caches: Caches, queue: WorkQueue): ChangeFeed {
   const removers: (() => void)[] = [];
@@ -39,19 +39,19 @@ export function createChangeFeed(caches: Caches, queue: WorkQueue): ChangeFeed {
 
   const resync = async (sources: readonly KeysByObject[]): Promise<void> => {
     const queued = new Set<string>();
-    let turn = { keys: 0, objects: 0 };
+    let slice = { keys: 0, objects: 0 };
     for (const source of sources) {
       for (const keys of source) {
         for (const key of keys) {
           if (queued.has(key)) continue;
           queued.add(key);
           queue.addToBacklog(key);
-          turn.keys++;
+          slice.keys++;
         }
-        if (++turn.objects < turnLimits.objects && turn.keys < turnLimits.keys) continue;
-        await yieldTurn();
+        if (++slice.objects < sliceLimits.objects && slice.keys < sliceLimits.keys) continue;
+        await yieldToEventLoop();
         if (isClosed) return;
-        turn = { keys: 0, objects: 0 };
+        slice = { keys: 0, objects: 0 };
       }
     }
   };
@@ -131,7 +131,7 @@ function replayCache<T extends KubeObject>(
     for (const key of concerns(object, change)) ranks.set(key, Math.max(rank, ranks.get(key) ?? 0));
   }
   const ranked = [...ranks];
-  // Sorting is needed only if there are too many keys to queue in one turn of the event loop.
-  if (ranked.length > turnLimits.keys) ranked.sort(([, a], [, b]) => b - a);
+  // Sorting is needed only if there are too many keys to queue in one iteration of the event loop.
+  if (ranked.length > sliceLimits.keys) ranked.sort(([, a], [, b]) => b - a);
   return ranked.map(([key]) => [key]);
 }

@@ -32,7 +32,7 @@ import { type ControllerContext, type ControllerDefinition, nothingToDo } from '
  * Delay in milliseconds before a Service is reconciled again if provisioning its load balancer failed or its addresses
  * may change.
  */
-const retryMs = 10_000;
+const resyncMs = 10_000;
 /** A special queue key that triggers a reconcile of all load balancers. */
 const everyBalancer = '*';
 const settingsKey = nameKey(addressSettings);
@@ -84,7 +84,7 @@ export const loadBalancerController: ControllerDefinition = {
       if (!service || !needsBalancer(service)) return await balancers.remove(key, signal);
       if (isSwitchedOff()) return await withdraw(context, balancers, service, signal);
       const isEnsured = await ensure(context, balancers, service, signal);
-      return isEnsured && balancers.needsResync?.(service) !== true ? undefined : { requeueAfterMs: retryMs };
+      return isEnsured && balancers.needsResync?.(service) !== true ? undefined : { requeueAfterMs: resyncMs };
     };
   },
 };

@@ -8,7 +8,7 @@ import type { ControllerDefinition } from '../framework/controller.ts';
 import { divideClusterCidr } from './parts.ts';
 
 /** Delay in milliseconds before retrying a node for which no pod CIDR was free. */
-const retryMs = 30_000;
+const noCidrRequeueMs = 30_000;
 
 export const nodeIpamController: ControllerDefinition = {
   name: 'node-ipam-controller',
@@ -41,7 +41,7 @@ export const nodeIpamController: ControllerDefinition = {
         for (const parts of families) for (const range of ranges) parts.free(range);
         const message = `Node ${key} status is now: CIDRNotAvailable`;
         recorder.record(node, { type: 'Warning', reason: 'CIDRNotAvailable', message });
-        return { requeueAfterMs: retryMs };
+        return { requeueAfterMs: noCidrRequeueMs };
       }
       given.set(key, ranges);
       const spec = { ...node.spec, podCIDR: ranges[0], podCIDRs: ranges };

@@ -55,7 +55,7 @@ export function evictionRate({ ready, notReady }: Health): number {
  * scan all nodes once per failed node.
  */
 const countedForMs = 500;
-const retryMs = 5000;
+const suspendedRecheckMs = 5000;
 
 export interface ZonesOptions {
   nodes(): readonly Node[];
@@ -91,9 +91,9 @@ export function createZones({ nodes, isLate, recoveryMs, clock }: ZonesOptions):
       const rate = hasNoReadyNode(expected()) ? 0 : evictionRate(expected().get(zone) ?? { ready: 0, notReady: 1 });
       if (rate === 0) {
         lastSuspended.set(zone, nowMs);
-        return retryMs;
+        return suspendedRecheckMs;
       }
-      const recoveredAtMs = (lastSuspended.get(zone) ?? -Infinity) + retryMs + recoveryMs;
+      const recoveredAtMs = (lastSuspended.get(zone) ?? -Infinity) + suspendedRecheckMs + recoveryMs;
       const waitMs = Math.max(recoveredAtMs, (lastTaken.get(zone) ?? -Infinity) + 1000 / rate) - nowMs;
       if (waitMs > 0) return waitMs;
       lastTaken.set(zone, nowMs);

@@ -37,7 +37,7 @@ import { type Placement, findCandidates, groupByNode, imbalanceOf, improvesSprea
 /** How long all nodes must have been Ready and uncordoned before a pod moves. */
 const settleMs = 15_000;
 /** The pause before a ReplicaSet is tried again after a refusal, for example by its PodDisruptionBudget. */
-const retryMs = 60_000;
+const refusalHoldMs = 60_000;
 /** How long the cache gets to show an eviction whose outcome is unknown. */
 const confirmationMs = 15_000;
 /** How long a node gets no pod after its pressure has ended. The pod that its kubelet evicted may have been the cause. */
@@ -98,7 +98,9 @@ export const rebalanceController: ControllerDefinition = {
       if (!state.current) await startMove(context, state, signal);
       if (state.current) return { requeueAfterMs: stepMs };
       const expires = (untilMs: number): boolean => untilMs > nowMs && untilMs < Infinity;
-      return [...state.holds.values(), ...state.rests.values()].some(expires) ? { requeueAfterMs: retryMs } : undefined;
+      return [...state.holds.values(), ...state.rests.values()].some(expires)
+        ? { requeueAfterMs: refusalHoldMs }
+        : undefined;
     };
   },
 };
@@ -197,7 +199,7 @@ async function startMove(context: ControllerContext, state: State, signal: Abort
   if (!move) return;
 
   // If this attempt fails, the other ReplicaSets get their turn.
-  state.holds.set(uidOf(move.set), clock.monotonicMs() + retryMs);
+  state.holds.set(uidOf(move.set), clock.monotonicMs() + refusalHoldMs);
   context.queue.addAfter(onlyKey, stepMs);
   try {
     const replacement = await previewReplacement(context, move, signal);

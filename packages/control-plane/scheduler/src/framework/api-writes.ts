@@ -1,6 +1,6 @@
 /** Orders and repeats the API calls whose outcome the scheduler must know before it goes on. */
 import { ApiError, isLeaderFenced } from '@flotilla/api-client';
-import { AssertionFailure, type Clock, type Logger, sleep } from '@flotilla/base';
+import { AssertionFailure, type Clock, type Logger, retry } from '@flotilla/base';
 
 /** Returns true if the server has answered that it will not do what was asked, so the call has had no effect. */
 export const isRefusal = (error: unknown): boolean =>
@@ -21,28 +21,25 @@ interface Repetition {
 }
 
 /** Repeats a call until it succeeds, fails for good, or the term ends. */
-export async function untilAnswered<T>(
+export function untilAnswered<T>(
   call: () => Promise<T>,
   { clock, logger, signal, isFinal = isRefusal }: Repetition,
 ): Promise<T> {
-  for (let delayMs = 100; ; delayMs = Math.min(2 * delayMs, 10_000)) {
-    try {
-      return await call();
-    } catch (error) {
-      if (signal.aborted || isFatal(error) || isFinal(error)) throw error;
-      logger.warn('repeating a call to the API server', { err: error });
-    }
-    await sleep(clock, delayMs, signal);
-    signal.throwIfAborted();
-  }
+  return retry(call, {
+    clock,
+    signal,
+    backoff: { initialMs: 100, maxMs: 10_000, jitter: 0 },
+    retries: (error) => !isFatal(error) && !isFinal(error),
+    warning: { logger, message: 'repeating a call to the API server' },
+  });
 }
 
-/** Runs the tasks that have the same key one after the other. */
-export class Turns<T> {
+/** Runs the writes to one object in order. Unlike a lock, it starts a write at once if it can, and passes results on. */
+export class WriteChains<T> {
   readonly #last = new Map<string, Promise<T | undefined>>();
 
   /** @param task receives the result of the task before it, if it had to wait for one that succeeded */
-  take(key: string, task: (previous: T | undefined) => Promise<T | undefined>): Promise<T | undefined> {
+  add(key: string, task: (previous: T | undefined) => Promise<T | undefined>): Promise<T | undefined> {
     const result = this.#last.get(key)?.then(task) ?? task(undefined);
     const end = (value: T | undefined): T | undefined => {
       if (this.#last.get(key) === ended) this.#last.delete(key);

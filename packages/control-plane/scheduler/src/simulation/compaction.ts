@@ -7,10 +7,9 @@
  * Differences from the paper: a node that is the only feasible node for some pod is included in every trial, and that
  * pod is scheduled first so that other pods cannot take its capacity. A node that no pod can use is excluded.
  */
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Node, type Pod, namedNodes, resourceSlices, type resourceV1 } from '@flotilla/api';
 import { type Indexer, keyOf } from '@flotilla/api-client';
-import type { Randomness } from '@flotilla/base';
+import { type Randomness, yieldToEventLoop } from '@flotilla/base';
 import { buildEmptyTable, buildSnapshot } from '../explain/snapshot.ts';
 import type { NodeTable } from '../nodes/node-table.ts';
 import { toColumnAmount, computePodRequests } from '../nodes/pod-requests.ts';
@@ -86,7 +85,8 @@ export async function compact(input: CompactionInput): Promise<Compaction> {
     );
     trials.push(
       await trial({ cell, fewest: required.length }, queue, async (...args) => {
-        await nextTurn(undefined, { signal });
+        await yieldToEventLoop();
+        signal?.throwIfAborted();
         return pack(...args);
       }),
     );

@@ -2,9 +2,9 @@
  * Checks whether the workload survives the loss of any single node or zone, by simulating the failure of each node and
  * zone in turn.
  */
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Node } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
+import { yieldToEventLoop } from '@flotilla/base';
 import { zoneLabel } from '../plugins/pod-topology-spread/constraint.ts';
 import { type SimulatedScheduler, belongsToNode, buildReplacementPod } from './simulated-scheduler.ts';
 import type { ExplainUnreplaced } from './unreplaced-pods.ts';
@@ -36,7 +36,8 @@ export async function simulateFailures(
   ];
   const found: Failure[] = [];
   for (const { kind, name, lost } of domains) {
-    await nextTurn(undefined, { signal });
+    await yieldToEventLoop();
+    signal?.throwIfAborted();
     found.push({ kind, name, ...lose(lost, scheduler, explainUnreplaced) });
   }
   return found;

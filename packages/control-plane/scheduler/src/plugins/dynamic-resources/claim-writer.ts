@@ -26,7 +26,7 @@ import { OperatingError } from '@flotilla/base';
 import { type ClaimLedger, allocatesAlike } from '../../devices/claim-ledger.ts';
 import type { PlannedClaim } from '../../nodes/device-table.ts';
 import type { PluginContext } from '../../framework/plugin.ts';
-import { Turns, isRefusal, untilAnswered } from '../../framework/api-writes.ts';
+import { WriteChains, isRefusal, untilAnswered } from '../../framework/api-writes.ts';
 
 type Claim = v1.ResourceClaim;
 
@@ -42,7 +42,7 @@ const withFinalizer = ({ metadata, ...claim }: Claim): Claim => ({
 export class ClaimWriter {
   readonly #context: PluginContext;
   /** The result of a turn is the newest version of the claim. */
-  readonly #turns = new Turns<Claim>();
+  readonly #writes = new WriteChains<Claim>();
   #resource: ResourceClient<Claim> | undefined;
 
   constructor(context: PluginContext) {
@@ -58,7 +58,7 @@ export class ClaimWriter {
   reserve(planned: PlannedClaim, pod: Pod, ledger: ClaimLedger, signal: AbortSignal): Promise<Claim | undefined> {
     const { key, allocation } = planned;
     const { name, uid = '' } = pod.metadata;
-    return this.#turns.take(key, async (newest) => {
+    return this.#writes.add(key, async (newest) => {
       const isNew = planned.claim.metadata.uid === undefined;
       let claim = isNew ? await this.#create(planned, signal) : (newest ?? ledger.claim(key));
       for (let isCurrent = isNew; ; isCurrent = true) {
@@ -100,7 +100,7 @@ export class ClaimWriter {
     { consumers, ledger }: { readonly consumers: ReadonlySet<string | undefined>; readonly ledger: ClaimLedger },
     signal: AbortSignal,
   ): Promise<void> {
-    await this.#turns.take(key, async () => {
+    await this.#writes.add(key, async () => {
       let claim = await this.#read(key, signal);
       const isUnused = ({ status }: Claim): boolean =>
         !ledger.isAssumed(key) && (status?.reservedFor ?? []).every(({ uid }) => consumers.has(uid));

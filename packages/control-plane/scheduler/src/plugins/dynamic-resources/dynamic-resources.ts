@@ -5,7 +5,7 @@
  */
 import { type Pod, pods, resourceClaims, type resourceV1 as v1 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import { OperatingError, sleep } from '@flotilla/base';
+import { OperatingError, poll } from '@flotilla/base';
 import { allocatesAlike } from '../../devices/claim-ledger.ts';
 import type { DevicePlan, Fit, Needs, PlannedClaim } from '../../nodes/device-table.ts';
 import { resolveClaims } from '../../devices/pod-claims.ts';
@@ -167,19 +167,19 @@ async function attached(
   { cache, clock }: PluginContext,
   signal: AbortSignal,
 ): Promise<void> {
-  for (;;) {
+  const isReady = (): boolean => {
     const cached = cache(resourceClaims).get(keyOf(written));
     const claim =
       cached && Number(cached.metadata.resourceVersion) > Number(written.metadata.resourceVersion) ? cached : written;
     const isSame = allocatesAlike(claim.status?.allocation ?? {}, written.status?.allocation ?? {});
     const state = isSame ? readiness(claim) : { failure: `claim ${keyOf(claim)} got deallocated in the meantime` };
-    if (state === 'ready') return;
+    if (state === 'ready') return true;
     if (state !== 'waiting') throw new OperatingError('DEVICE_BINDING_FAILED', state.failure);
     if (cache(pods).get(keyOf(pod))?.metadata.uid !== pod.metadata.uid)
       throw new OperatingError('POD_GONE', `pod ${keyOf(pod)} was deleted`);
-    await sleep(clock, pollMs, signal);
-    signal.throwIfAborted();
-  }
+    return false;
+  };
+  await poll(isReady, { clock, signal, interval: pollMs });
 }
 
 /** Tells the kubelet which requests of the generated claim belong to which container. */

@@ -16,7 +16,7 @@ import {
   selectedNodeAnnotation,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
-import { OperatingError, memoizedWeakly, sleep } from '@flotilla/base';
+import { OperatingError, memoizedWeakly, poll } from '@flotilla/base';
 import type { Placement, Plugin, PluginContext } from '../../framework/plugin.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
 import { listPodClaims } from '../../volumes/pod-claims.ts';
@@ -107,14 +107,9 @@ export function volumeBinding(
       const choices = reserved.get(pod.metadata.uid);
       if (!choices) return;
       for (const choice of choices) await write(choice, node, signal);
-      const endMs = clock.monotonicMs() + bindTimeoutSeconds * 1000;
-      while (!choices.every((choice) => isDone(choice, presentNode({ pod, node })))) {
-        if (clock.monotonicMs() >= endMs) {
-          throw new OperatingError('VOLUMES_LATE', 'binding volumes: timed out waiting for the condition');
-        }
-        await sleep(clock, pollMs, signal);
-        signal.throwIfAborted();
-      }
+      const isBound = (): boolean => choices.every((choice) => isDone(choice, presentNode({ pod, node })));
+      if (!(await poll(isBound, { clock, signal, interval: pollMs, timeoutMs: bindTimeoutSeconds * 1000 })))
+        throw new OperatingError('VOLUMES_LATE', 'binding volumes: timed out waiting for the condition');
       reserved.delete(pod.metadata.uid);
     },
   };
