@@ -52,10 +52,11 @@ const accepted = {
 };
 
 /** Returns the indexes of the programs that the rule reports. */
-function findRefused(rule: string, programs: readonly string[]): ReadonlySet<number> {
+function findRefused(rule: string, programs: readonly string[], plugin = 'flotilla'): ReadonlySet<number> {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-lint-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
-  const config = { jsPlugins: [join(root, 'tools/lint/lint-rules.js')], rules: { [`flotilla/${rule}`]: 'error' } };
+  const jsPlugins = ['lint-rules.js', 'mechanism-rules.js'].map((name) => join(root, 'tools/lint', name));
+  const config = { jsPlugins, rules: { [`${plugin}/${rule}`]: 'error' } };
   writeFileSync(join(directory, '.oxlintrc.json'), JSON.stringify(config));
   for (const [index, program] of programs.entries()) writeFileSync(join(directory, `${index}.ts`), program);
   const { stdout } = spawnSync(join(root, 'node_modules/.bin/oxlint'), ['--format=json'], {
@@ -63,7 +64,7 @@ function findRefused(rule: string, programs: readonly string[]): ReadonlySet<num
     encoding: 'utf8',
   });
   const { diagnostics } = JSON.parse(stdout) as { diagnostics: { code?: string; filename: string }[] };
-  const reported = diagnostics.filter(({ code }) => code === `flotilla(${rule})`);
+  const reported = diagnostics.filter(({ code }) => code === `${plugin}(${rule})`);
   return new Set(reported.map(({ filename }) => Number(basename(filename, '.ts'))));
 }
 
@@ -173,3 +174,35 @@ t.test('of the scripts that oxlint does not read, only two that meet no mount po
   const names = scripts.filter((_, index) => found.has(index)).map((file) => basename(file));
   t.strictSame(names.sort(), ['copy-layers.sh', 'remove-tree.sh']);
 });
+
+/** For each rule, the programs that it bans and those that it allows. */
+const mechanisms: Readonly<Record<string, readonly [readonly string[], readonly string[]]>> = {
+  'no-sleep-loop': [
+    ['while (!done()) await sleep(clock, 1);', 'for (; ; await delay(1)) step();'],
+    ['await sleep(clock, 1);', 'for (const one of all) start(async () => await sleep(clock, 1));'],
+  ],
+  'no-sleep-race': [['await Promise.race([work, sleep(clock, 1)]);'], ['await Promise.all([work, sleep(clock, 1)]);']],
+  'no-retry-constant': [['const retryMs = 1;'], ['const resyncMs = 1;']],
+  'no-bare-yield': [
+    ['setImmediate(step);', "import { setImmediate as next } from 'node:timers/promises';"],
+    ['await yieldToEventLoop();'],
+  ],
+  'no-error-text': [
+    ["error.message.includes('a');", '/a/.test(errorMessageOf(thrown));', "cause.message === 'a';"],
+    ["error.code === 'a';", 'log(error.message);', "event.message.includes('a');"],
+  ],
+  'no-promise-lock': [
+    ['last = last.then(work);', 'this.last = this.last.then(work).catch(log);'],
+    ['next = last.then(work);'],
+  ],
+};
+
+for (const [rule, [banned, allowed]] of Object.entries(mechanisms))
+  t.test(`the lint rule ${rule} bans only a copy of the mechanism`, async (t) => {
+    const programs = [...banned, ...allowed];
+    const found = findRefused(rule, programs, 'mechanisms');
+    t.strictSame(
+      programs.filter((_, index) => found.has(index)),
+      banned,
+    );
+  });
