@@ -1,6 +1,6 @@
 /**
  * Runs one job on each core. Many tests spend most of their time waiting, so further jobs start while the machine is
- * measured to be idle, up to two for each core.
+ * measured to be idle, up to three for each core, or two beside a whole cluster.
  */
 import { cpus } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -38,7 +38,8 @@ interface Load {
 
 /** Returns the job in `waiting` to start next, or undefined if none may start now. */
 export function nextJob(waiting: readonly Job[], { running, cores, idleCores }: Load): Job | undefined {
-  const limit = idleCores >= minIdleCores ? 2 * cores : cores;
+  const maxPerCore = running.some(runsCluster) ? 2 : 3;
+  const limit = idleCores >= minIdleCores ? maxPerCore * cores : cores;
   if (running.length >= limit || (cores <= 2 && running.some(needsTwoCores))) return undefined;
   const admitsCluster = running.filter(runsCluster).length < cores;
   return waiting.find((job) => admitsCluster || !runsCluster(job));

@@ -44,7 +44,9 @@ t.test('more jobs than cores run only while the machine is idle', async (t) => {
   t.equal(next([unit], 0), cluster);
   t.equal(next([unit, unit], 0), undefined);
   t.equal(next([unit, unit], 1), cluster);
-  t.equal(next([unit, unit, unit, unit], 2), undefined, 'two jobs for each core at most');
+  t.equal(next([cluster, unit, unit, unit], 2), undefined, 'two jobs for each core at most beside a cluster');
+  t.equal(next([unit, unit, unit, unit], 2), cluster);
+  t.equal(next([unit, unit, unit, unit, unit, unit], 2), undefined, 'and three otherwise');
   t.equal(next([cluster, cluster], 1), unit, 'one cluster for each core at most');
   t.equal(next([chaos], 2), undefined, 'a job that needs two cores runs alone');
   t.equal(next([chaos], 2, 4), cluster);
