@@ -2,6 +2,7 @@
  * A script that `make check` runs to enforce the layout of the repository:
  * - packages import each other only as the table in `docs/internals/architecture.md` allows;
  * - the folders of a package form no import cycle;
+ * - a folder with a door is imported only through that file;
  * - no folder has too many files.
  */
 import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
@@ -67,6 +68,12 @@ function forbiddenImports(name: string): readonly string[] {
 /** Matches static, dynamic, side-effect and type-only imports of a relative path. */
 const relativeImports = /(?:\bfrom |\bimport\(\s*|^import )'(\.\.?\/[^']+)'/gm;
 
+/** Returns the files that `file` imports by a relative path. All paths are relative to the package's sources. */
+function relativeTargets(name: string, file: string): readonly string[] {
+  const found = readFileSync(`${sourceDirectory(name)}/${file}`, 'utf8').matchAll(relativeImports);
+  return [...found].map(([, specifier = '']) => posix.join(posix.dirname(file), specifier));
+}
+
 /**
  * The import graph of a package's folders. Maps an importing folder to each folder that it imports, with one example
  * import for that edge.
@@ -81,10 +88,7 @@ type Graph = Map<string, Map<string, string>>;
 function folderGraph(name: string): Graph {
   const graph: Graph = new Map();
   for (const file of sourcesOf(name).filter((source) => !['index.ts', 'main.ts'].includes(source))) {
-    for (const [, specifier = ''] of readFileSync(`${sourceDirectory(name)}/${file}`, 'utf8').matchAll(
-      relativeImports,
-    )) {
-      const target = posix.join(posix.dirname(file), specifier);
+    for (const target of relativeTargets(name, file)) {
       if (target.startsWith('../') || posix.dirname(target) === posix.dirname(file)) continue;
       const [from, to] = [nodeOf(file, target), nodeOf(target, file)];
       const edges = graph.get(from) ?? new Map<string, string>();
@@ -130,6 +134,22 @@ function folderCycles(name: string): readonly string[] {
   });
 }
 
+/** For each package, the files that are the only ones of their folders that the rest of the package may import. */
+const doors: Readonly<Record<string, readonly string[]>> = { kubelet: ['docker/hooks.ts'] };
+
+function importsPastDoors(name: string): readonly string[] {
+  return (doors[name] ?? []).flatMap((door) => {
+    const isInside = (path: string): boolean => path.startsWith(`${posix.dirname(door)}/`);
+    return sourcesOf(name)
+      .filter((file) => !isInside(file))
+      .flatMap((file) =>
+        relativeTargets(name, file)
+          .filter((target) => isInside(target) && target !== door)
+          .map((target) => `${sourceDirectory(name)}/${file} may not import ${target}: use ${door}`),
+      );
+  });
+}
+
 const maxFilesPerFolder = 30;
 
 /** The folders that are exempt from the limit on files per folder, each with the reason. */
@@ -154,6 +174,7 @@ const packages = [...workspaces.keys()];
 const problems = [
   ...packages.flatMap(forbiddenImports),
   ...packages.flatMap(folderCycles),
+  ...packages.flatMap(importsPastDoors),
   ...crowdedFolders([
     'test',
     'tools',

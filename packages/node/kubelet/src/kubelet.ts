@@ -53,7 +53,7 @@ import { openPodLogs, type PodLogs } from './pod/pod-logs.ts';
 import { createAccess, type AuthorizationMode } from './server/access.ts';
 import { kubeletMetrics, type KubeletMetrics, volumeMetrics } from './stats/own-metrics.ts';
 import { withOperationMetrics } from './stats/runtime-metrics.ts';
-import type { FormerLayers } from './docker/replicas.ts';
+import type { FormerLayers } from './docker/hooks.ts';
 import {
   startKubeletServer,
   type KubeletServer,

@@ -12,9 +12,6 @@ import type { PodAdmission } from './admission/admission.ts';
 import { portClashes } from './admission/port-clash.ts';
 import { createFieldChecks } from './admission/unsupported-fields.ts';
 import type { NodeDns } from './container/config/dns-config.ts';
-import { createHookFailures } from './docker/hook-failures.ts';
-import { followHosts } from './docker/names.ts';
-import { createPause } from './docker/pause.ts';
 import { createRuntimeConfigs } from './container/config/runtime-configs.ts';
 import { createServiceCache } from './container/config/service-variables.ts';
 import { containerStarter, sandboxStarter } from './container/container-starter.ts';
@@ -23,7 +20,14 @@ import { createPolicyGate } from './container/policy-gate.ts';
 import { createContainerStops, type ContainerStops } from './container/container-stops.ts';
 import { withHostPrograms } from './container/host-programs.ts';
 import { createImagePuller } from './container/image-pull.ts';
-import { type Replicas, openReplicas, type FormerLayers } from './docker/replicas.ts';
+import {
+  type FormerLayers,
+  type Replicas,
+  admissionHooks,
+  imageHooks,
+  networkHooks,
+  runHooks,
+} from './docker/hooks.ts';
 import { createResizer } from './container/resizer.ts';
 import type { SharedImages } from './container/shared-images.ts';
 import type { DeviceManager } from './devices/device-manager.ts';
@@ -34,7 +38,6 @@ import type { RecordPodEvent } from './pod/pod-events.ts';
 import type { PodLogs } from './pod/pod-logs.ts';
 import { readEnforcedLevel } from './pod/pod-security.ts';
 import { hookRunner } from './probe/check.ts';
-import { withReplicaImages } from './docker/replica-image.ts';
 import { createProber } from './probe/prober.ts';
 import { createMirrorPods } from './static-pods/mirror-pods.ts';
 import { followStaticPods } from './static-pods/static-pods.ts';
@@ -57,7 +60,6 @@ import { createPodCleanup } from './worker/pod-cleanup.ts';
 import { createPodDispatcher, type PodDispatcher } from './worker/pod-dispatcher.ts';
 import { PodWorker, type PodParts, type WorkerHandle } from './worker/pod-worker.ts';
 import { statusGenerator } from './worker/status-generator.ts';
-import { admissionHooks } from './docker/hooks.ts';
 
 export interface PodManagerOptions {
   readonly nodeRuntime: NodeRuntime;
@@ -137,7 +139,7 @@ export function createPodManager(options: PodManagerOptions): PodManager {
   const { directories, ...standardPaths } = openDirectories(options, listPods);
   const isTenantPod = async (pod: Pod, signal: AbortSignal): Promise<boolean> =>
     (await readEnforcedLevel(client, pod, signal)) !== undefined;
-  const replicas = openReplicas({
+  const replicas = imageHooks.openReplicas({
     ...options,
     runtime: nodeRuntime,
     directory: options.replicasDirectory,
@@ -200,8 +202,8 @@ export function createPodManager(options: PodManagerOptions): PodManager {
       if (directory === undefined) changed([]);
       else
         group.run('static pods', (signal) => followStaticPods({ directory, nodeName, clock, logger, changed }, signal));
-      const { waitForPods } = dispatcher;
-      group.run('hosts files', (signal) => followHosts({ services, configs, waitForPods, clock, logger }, signal));
+      const hosts = { services, configs, waitForPods: dispatcher.waitForPods, clock, logger };
+      group.run('hosts files', (signal) => networkHooks.followHosts(hosts, signal));
       group.run('mirror pods', mirrorPods.run);
       group.run('runtime notices', (signal) => recordRuntimeNotices(options, signal));
     },
@@ -294,11 +296,11 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
       recordEvent,
       clock,
     });
-    const hookFailures = createHookFailures();
+    const hookFailures = runHooks.createHookFailures();
     const startContainer = containerStarter({
       runtime,
       configs,
-      puller: withReplicaImages(withHostPrograms(puller, hostPrograms), shared.replicas, images),
+      puller: imageHooks.withReplicaImages(withHostPrograms(puller, hostPrograms), shared.replicas, images),
       volumePuller: puller,
       logs: options.logs,
       stops,
@@ -328,7 +330,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
       reportStatus,
       counters: options.metrics.userNamespaced,
     });
-    const pause = createPause(pod, nodeRuntime.streaming);
+    const pause = runHooks.createPause(pod, nodeRuntime.streaming);
     const statusOf = statusGenerator({ ...options, prober, sync, resizer, hookFailures, pause });
     return { prober, stops, volumes, sync, pause, statusOf };
   };

@@ -5,7 +5,7 @@
  */
 import { X509Certificate } from 'node:crypto';
 import type { ApiClient } from '@flotilla/api-client';
-import { createBackoff, errorMessageOf, sleep, type Clock, type Logger, type Randomness } from '@flotilla/base';
+import { type Clock, type Logger, type NextRound, type Randomness, repeat, retry } from '@flotilla/base';
 import type { KeyPair } from '@flotilla/base/certificate';
 import type { NodeCertificate } from './node-certificate.ts';
 import { writePair } from './pair-file.ts';
@@ -53,9 +53,8 @@ export async function getCertificate(
   { client, certificate, clock, randomness, logger, onRenewed, onFailed }: Omit<RenewalOptions, 'kept'>,
   signal: AbortSignal,
 ): Promise<KeyPair | undefined> {
-  const backoff = createBackoff(retries, randomness);
   const { signerName: signer } = certificate;
-  while (!signal.aborted) {
+  const attempt = async (): Promise<KeyPair> => {
     try {
       const pair = await requestCertificate(client, certificate, signal);
       writePair(certificate.file, pair);
@@ -63,13 +62,13 @@ export async function getCertificate(
       logger.info('certificate issued', { signer });
       return pair;
     } catch (error) {
-      if (signal.aborted) return undefined;
-      onFailed?.();
-      logger.warn('failed to obtain a certificate', { signer, reason: errorMessageOf(error) });
-      await sleep(clock, backoff.nextMs(), signal);
+      if (!signal.aborted) onFailed?.();
+      throw error;
     }
-  }
-  return undefined;
+  };
+  const warning = { logger, message: 'failed to obtain a certificate', fields: { signer } };
+  // Only the abort ends the attempts.
+  return await retry(attempt, { clock, signal, randomness, backoff: retries, warning }).catch(() => undefined);
 }
 
 /**
@@ -87,7 +86,9 @@ async function untilDue(
   // If the signer's clock is ahead, a new certificate is not valid yet. Treat it as valid from now on, or it would be
   // replaced in a loop.
   const earliestMs = Math.min(fromMs, clock.wallMs());
-  for (let nowMs = clock.wallMs(); earliestMs <= nowMs && nowMs < dueMs && !signal.aborted; nowMs = clock.wallMs()) {
-    await sleep(clock, Math.min(dueMs - nowMs, clockCheckMs), signal);
-  }
+  const round = (): NextRound => {
+    const nowMs = clock.wallMs();
+    return earliestMs <= nowMs && nowMs < dueMs ? { delayMs: Math.min(dueMs - nowMs, clockCheckMs) } : 'stop';
+  };
+  await repeat(round, { clock, signal, periodMs: clockCheckMs });
 }

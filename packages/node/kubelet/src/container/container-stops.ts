@@ -4,9 +4,8 @@
  * container are merged, and the earlier deadline applies.
  */
 import { type Container, type Pod } from '@flotilla/api';
-import { errorMessageOf, sleep, type Clock, type Logger } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, within } from '@flotilla/base';
 import type { RuntimeService, StreamingService } from '@flotilla/cri';
-import { mayBePaused } from '../docker/pause.ts';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import type { RunHook } from '../probe/check.ts';
 import { stopHooks } from '../docker/hooks.ts';
@@ -96,7 +95,7 @@ function beginStop(options: ContainerStopsOptions, request: StopRequest, signal:
 
   const run = async (): Promise<void> => {
     recordEvent(pod, { type: 'Normal', reason: 'Killing', message: request.message });
-    if (mayBePaused(pod, containerId))
+    if (stopHooks.mayBePaused(pod, containerId))
       await streaming.setPaused({ container_id: containerId, paused: false }).catch((error: unknown) => {
         logger.warn('failed to resume a paused container', { container: containerId, reason: errorMessageOf(error) });
       });
@@ -109,14 +108,8 @@ function beginStop(options: ContainerStopsOptions, request: StopRequest, signal:
         recordEvent(pod, { type: 'Warning', reason: 'FailedPreStopHook', message });
       }
     }
-    if (request.after) {
-      const due = new AbortController();
-      await Promise.race([
-        request.after,
-        sleep(clock, Math.max(0, deadlineMs - clock.monotonicMs()), signal, due.signal),
-      ]);
-      due.abort();
-    }
+    if (request.after)
+      await within(request.after, { clock, signal, timeoutMs: Math.max(0, deadlineMs - clock.monotonicMs()) });
     if (signal.aborted) return;
     const minSeconds = hook || request.after ? Math.min(minGraceSeconds, graceSeconds) : 0;
     await stopContainer(Math.max(minSeconds, (deadlineMs - clock.monotonicMs()) / 1000));

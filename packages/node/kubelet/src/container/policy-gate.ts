@@ -4,7 +4,7 @@
  * pods that they select wait. Running pods are never stopped.
  */
 import { type Pod, compileLabelSelector, matchesLabels } from '@flotilla/api';
-import { type Clock, OperatingError, isRecord, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, isRecord, poll } from '@flotilla/base';
 import { type ProcessIdentity, isRunning, readJson } from '@flotilla/linux';
 import type { PolicyReport } from '@flotilla/network';
 
@@ -27,18 +27,11 @@ const isCurrent = (value: unknown): value is PolicyReport =>
 export function createPolicyGate(file: string | undefined, clock: Clock) {
   return async (pod: Pod, signal: AbortSignal): Promise<void> => {
     if (file === undefined || pod.spec.hostNetwork === true) return;
-    const deadlineMs = clock.monotonicMs() + timeoutMs;
-    for (;;) {
-      const report = readJson(file, isCurrent);
-      if (report) return checkEnforced(pod, report);
-      if (clock.monotonicMs() > deadlineMs) {
-        const message =
-          "the node's proxy has not loaded the NetworkPolicies yet; if this lasts, read the agent's log, or on a node without an agent, run flotilla proxy as root with the kubelet's node name";
-        throw new OperatingError('POLICIES_NOT_LOADED', message);
-      }
-      await sleep(clock, pollMs, signal);
-      signal.throwIfAborted();
-    }
+    const report = await poll(() => readJson(file, isCurrent), { clock, signal, interval: pollMs, timeoutMs });
+    if (report) return checkEnforced(pod, report);
+    const message =
+      "the node's proxy has not loaded the NetworkPolicies yet; if this lasts, read the agent's log, or on a node without an agent, run flotilla proxy as root with the kubelet's node name";
+    throw new OperatingError('POLICIES_NOT_LOADED', message);
   };
 }
 

@@ -5,8 +5,7 @@
  */
 import { type Node, deepEqual, nodes, volumeAttachments } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { type Clock, type Logger, OperatingError, errorMessageOf, sleep } from '@flotilla/base';
-import { createKeyedLock } from '../pod/keyed-lock.ts';
+import { type Clock, type Logger, OperatingError, createLock, poll, repeat } from '@flotilla/base';
 import { type VolumeId, sha256, uniqueVolumeName } from './layout.ts';
 import type { VolumeRecords } from './volume-records.ts';
 
@@ -37,16 +36,13 @@ export interface AttachmentOptions {
   currentNode(): Node | undefined;
 }
 
-/**
- * The delays between the checks of whether a volume is attached. After the last one, the pod gets an Event and its
- * worker retries.
- */
-const pausesMs = [100, 200, 400, 800, 1500, 2000, 2000, 2000, 2000, 2000, 2000];
+/** The checks of whether a volume is attached. When the time is up, the pod gets an Event and its worker retries. */
+const attachmentChecks = { interval: { initialMs: 100, maxMs: 2_000, jitter: 0 }, timeoutMs: 15_000 };
 const repairMs = 10_000;
 
 export function createAttachments(options: AttachmentOptions): Attachments {
   const { client, nodeName: name, records, clock, logger, signal: closing } = options;
-  const exclusively = createKeyedLock();
+  const exclusively = createLock();
   const inUse = (): readonly string[] =>
     [
       ...new Set(
@@ -57,7 +53,7 @@ export function createAttachments(options: AttachmentOptions): Attachments {
       ),
     ].sort();
   const reportInUse = (): Promise<Node> =>
-    exclusively(name, () => {
+    exclusively(() => {
       const patch = { type: 'application/merge-patch+json', body: { status: { volumesInUse: inUse() } } } as const;
       return client.resource(nodes).patch({ name }, patch, { subresource: 'status', signal: closing });
     });
@@ -66,14 +62,15 @@ export function createAttachments(options: AttachmentOptions): Attachments {
     async waitFor(volume, signal) {
       const isListed = ({ status }: Node): boolean =>
         status?.volumesAttached?.some((one) => one.name === uniqueVolumeName(volume)) === true;
-      let node = await reportInUse();
-      for (const pauseMs of pausesMs) {
-        if (isListed(node)) break;
-        await sleep(clock, pauseMs, signal);
-        node = await client.resource(nodes).get({ name }, { signal });
-      }
+      let reported: Node | undefined = await reportInUse();
+      const check = async (): Promise<boolean> => {
+        const node = reported ?? (await client.resource(nodes).get({ name }, { signal }));
+        reported = undefined;
+        return isListed(node);
+      };
+      const isAttached = await poll(check, { ...attachmentChecks, clock, signal });
       const attachment = `csi-${sha256(`${volume.handle}${volume.driver}${name}`)}`;
-      const found = isListed(node)
+      const found = isAttached
         ? await client.resource(volumeAttachments).get({ name: attachment }, { signal })
         : undefined;
       if (found?.status?.attached === true && found.metadata.deletionTimestamp === undefined)
@@ -84,15 +81,12 @@ export function createAttachments(options: AttachmentOptions): Attachments {
       );
     },
     async run() {
-      while (!closing.aborted) {
+      const warning = { logger, message: 'failed to report the volumes in use' };
+      const round = async (): Promise<void> => {
         const node = options.currentNode();
-        if (node && !deepEqual(node.status?.volumesInUse ?? [], inUse())) {
-          await reportInUse().catch((error: unknown) =>
-            logger.warn('failed to report the volumes in use', { reason: errorMessageOf(error) }),
-          );
-        }
-        await sleep(clock, repairMs, closing);
-      }
+        if (node && !deepEqual(node.status?.volumesInUse ?? [], inUse())) await reportInUse();
+      };
+      await repeat(round, { clock, signal: closing, periodMs: repairMs, warning });
     },
   };
 }

@@ -1,10 +1,18 @@
 /** Keeps the list of the node's CSI drivers. It calls each driver's `NodeGetInfo`, and writes the CSINode. */
 import { type Node, csiDrivers, deepEqual } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { type Clock, type Logger, OperatingError, type TaskGroup, errorMessageOf, sleep } from '@flotilla/base';
+import {
+  type Clock,
+  type Logger,
+  type TaskGroup,
+  OperatingError,
+  Wakeup,
+  createLock,
+  errorMessageOf,
+  repeat,
+} from '@flotilla/base';
 import { clampInteger } from '@flotilla/wire';
 import type { NodePlugins, RegisterPlugin } from '../plugins/node-plugins.ts';
-import { createKeyedLock } from '../pod/keyed-lock.ts';
 import { type DriverClient, createDriverClient } from './driver-client.ts';
 import { type DriverInfo, writeDrivers } from './node-objects.ts';
 
@@ -46,11 +54,11 @@ export function createPluginRegistry(options: PluginRegistryOptions): PluginRegi
    * The Node's UID and the list of drivers that were last written to the API, to skip writes that would change nothing.
    */
   let written: unknown;
-  let removed = new AbortController();
-  const withLock = createKeyedLock();
+  const removed = new Wakeup();
+  const withLock = createLock();
 
   const publish = (): Promise<void> =>
-    withLock('CSINode', async () => {
+    withLock(async () => {
       const node = currentNode();
       const infos = [...new Map([...drivers].map(({ info }) => [info.name, info])).values()];
       const wanted = [node?.metadata.uid, infos];
@@ -86,18 +94,17 @@ export function createPluginRegistry(options: PluginRegistryOptions): PluginRegi
       drivers.add(driver);
       gone.addEventListener('abort', () => {
         drivers.delete(driver);
-        removed.abort();
+        removed.wake();
       });
       await publish();
     },
     async run(signal) {
       await nodePlugins.watch();
-      while (!signal.aborted) {
-        removed = new AbortController();
+      const round = async (): Promise<void> => {
         await Promise.all([...drivers].map((driver) => update(driver).catch(warn)));
         await publish().catch(warn);
-        await sleep(clock, refreshMs, signal, removed.signal);
-      }
+      };
+      await repeat(round, { clock, signal, periodMs: refreshMs, wakeup: removed });
     },
   };
 }

@@ -8,9 +8,10 @@ import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import {
   type Clock,
   type Logger,
-  OperatingError,
   type TaskGroup,
+  OperatingError,
   allEnded,
+  createKeyedLock,
   errorMessageOf,
   systemRandomness,
   unlessAborted,
@@ -25,7 +26,6 @@ import { createAttachments } from './attachments.ts';
 import { type VolumeCall, readVolumeStats, publishVolume } from './driver-calls.ts';
 import { claimCapacityOf, expandIfPending } from './expansion.ts';
 import type { NodePlugins, RegisterPlugin } from '../plugins/node-plugins.ts';
-import { createKeyedLock } from '../pod/keyed-lock.ts';
 import { stagingPathOf, targetPathOf, uniqueVolumeName } from './layout.ts';
 import { type Mounter, type MounterOptions, createMounter } from './mounter.ts';
 import { type PluginRegistry, createPluginRegistry } from './plugin-registry.ts';

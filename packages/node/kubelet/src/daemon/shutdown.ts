@@ -5,7 +5,7 @@
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, repeat } from '@flotilla/base';
 import type { PodStopper, RunningPod } from '../shutdown/stop-pods.ts';
 import { listenPrivately } from '@flotilla/linux';
 
@@ -58,14 +58,12 @@ export async function serveShutdown(options: ShutdownServerOptions): Promise<Shu
   };
 
   async function publishProgress(signal: AbortSignal): Promise<void> {
-    for (await sleep(clock, statusPeriodMs, signal); !signal.aborted; await sleep(clock, statusPeriodMs, signal)) {
-      try {
-        const pods = (await stopper.runningPods()).map(({ name, graceSeconds }) => ({ name, graceSeconds }));
-        if (!signal.aborted) publish({ type: 'waiting', pods });
-      } catch (error) {
-        logger.warn('failed to list the running pods', { reason: errorMessageOf(error) });
-      }
-    }
+    const warning = { logger, message: 'failed to list the running pods' };
+    const round = async (): Promise<void> => {
+      const pods = (await stopper.runningPods()).map(({ name, graceSeconds }) => ({ name, graceSeconds }));
+      if (!signal.aborted) publish({ type: 'waiting', pods });
+    };
+    await repeat(round, { clock, signal, periodMs: statusPeriodMs, initialDelayMs: statusPeriodMs, warning });
   }
 
   async function stop(marksNotReady: boolean): Promise<void> {

@@ -14,9 +14,8 @@ import {
   isBackedByClaim,
   quantityUnits,
 } from '@flotilla/api';
-import { OperatingError, errorMessageOf, unlessAborted } from '@flotilla/base';
+import { OperatingError, createKeyedLock, errorMessageOf, unlessAborted } from '@flotilla/base';
 import { readBootId } from '@flotilla/linux';
-import { createKeyedLock } from '../pod/keyed-lock.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import { allContainers } from '../pod/pod-spec.ts';
 import type { NodeDirectories } from '../volume/node-directories.ts';

@@ -6,9 +6,8 @@
  * claim never overlap, and drivers must accept that a call is repeated.
  */
 import type { Container, Pod, ResourceStatus, resourceV1 } from '@flotilla/api';
-import { errorMessageOf } from '@flotilla/base';
+import { createKeyedLock, errorMessageOf } from '@flotilla/base';
 import type { NodePlugins, RegisterPlugin } from '../plugins/node-plugins.ts';
-import { createKeyedLock } from '../pod/keyed-lock.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import { type Checkpoint, type ClaimId, type ClaimRecord, type PreparedDevice, openCheckpoint } from './checkpoint.ts';
 import type { DriverInstance } from './driver-instance.ts';

@@ -2,7 +2,7 @@
  * The client of one running instance of a DRA driver. It keeps a connection to the instance open, because a driver that
  * has crashed leaves its sockets behind, and follows the instance's reports of device health.
  */
-import { type Clock, type Logger, OperatingError, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, type NextRound, OperatingError, errorMessageOf, repeat, sleep } from '@flotilla/base';
 import { type Channel, StatusCode, connectService, isRpcError } from '@flotilla/wire';
 import { draHealthService, draPluginService } from '@flotilla/wire/device-plugin';
 import type { Plugin } from '../plugins/node-plugins.ts';
@@ -40,7 +40,7 @@ export interface InstanceOptions {
 }
 
 /** Kubernetes' timeout for each call, and its pause before it asks for device health again. */
-const [callTimeoutMs, healthRetryMs] = [45_000, 5_000];
+const [callTimeoutMs, healthPauseMs] = [45_000, 5_000];
 const reconnectMs = 1_000;
 
 /** @throws OperatingError `PLUGIN_REJECTED` if the plugin serves no version of the API that the kubelet knows */
@@ -59,13 +59,13 @@ export function createDriverInstance(plugin: Plugin, options: InstanceOptions): 
   const limits = { signal, timeoutMs: callTimeoutMs };
 
   const keepConnected = async (): Promise<void> => {
-    while (!gone.aborted) {
+    const round = async (): Promise<void> => {
       lost = new AbortController();
       channel.calls.attempt(connectionChanged);
       await sleep(clock, callTimeoutMs, gone, lost.signal);
       connectionChanged();
-      await sleep(clock, reconnectMs, gone);
-    }
+    };
+    await repeat(round, { clock, signal: gone, periodMs: reconnectMs });
     channel.close();
   };
 
@@ -123,15 +123,16 @@ async function followHealth(
   const version = (['v1', 'v1alpha1'] as const).find((one) => versions.includes(`${one}.DRAResourceHealth`));
   if (version === undefined) return;
   const service = connectService(channel, draHealthService(version));
-  while (!signal.aborted) {
+  const round = async (): Promise<NextRound> => {
     try {
       for await (const { devices } of service.NodeWatchResources({}, { signal, waitForReady: true }))
         if (reports.update(devices)) healthChanged();
     } catch (error) {
-      if (isRpcError(error, StatusCode.UNIMPLEMENTED)) return;
+      if (isRpcError(error, StatusCode.UNIMPLEMENTED)) return 'stop';
       logger.debug('lost the health stream of a DRA driver', { driver, reason: errorMessageOf(error) });
     }
     if (reports.clear()) healthChanged();
-    await sleep(clock, healthRetryMs, signal);
-  }
+    return undefined;
+  };
+  await repeat(round, { clock, signal, periodMs: healthPauseMs });
 }

@@ -5,16 +5,7 @@
  */
 import { resourceSlices } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import {
-  type Clock,
-  type Logger,
-  OperatingError,
-  type TaskGroup,
-  createBackoff,
-  errorMessageOf,
-  sleep,
-  systemRandomness,
-} from '@flotilla/base';
+import { type Clock, type Logger, type TaskGroup, OperatingError, repeat } from '@flotilla/base';
 import type { RegisterPlugin } from '../plugins/node-plugins.ts';
 import type { Checkpoint, PreparedDevice } from './checkpoint.ts';
 import type { DeviceHealth } from './device-health.ts';
@@ -103,19 +94,16 @@ async function wipeLater(
   { driver, isRegistered }: { readonly driver: string; isRegistered(): boolean },
   signal: AbortSignal,
 ): Promise<void> {
-  const retry = createBackoff({ initialMs: 1_000, maxMs: 300_000 }, systemRandomness);
   const slices = client.resource(resourceSlices);
   const fieldSelector = `spec.nodeName=${nodeName},spec.driver=${driver}`;
-  await sleep(clock, wipeDelayMs, signal);
-  while (!signal.aborted) {
-    try {
-      const { items } = await slices.list({ fieldSelector, signal });
-      for (const { metadata } of items) await unlessNotFound(slices.delete({ name: metadata.name }, {}, { signal }));
-      if (!isRegistered()) checkpoint.update({ drivers: checkpoint.state.drivers.filter((one) => one !== driver) });
-      return logger.info('wiped the ResourceSlices of an absent DRA driver', { driver });
-    } catch (error) {
-      if (!signal.aborted) logger.warn('failed to wipe ResourceSlices', { driver, reason: errorMessageOf(error) });
-    }
-    await sleep(clock, retry.nextMs(), signal);
-  }
+  const wipe = async (): Promise<'stop'> => {
+    const { items } = await slices.list({ fieldSelector, signal });
+    for (const { metadata } of items) await unlessNotFound(slices.delete({ name: metadata.name }, {}, { signal }));
+    if (!isRegistered()) checkpoint.update({ drivers: checkpoint.state.drivers.filter((one) => one !== driver) });
+    logger.info('wiped the ResourceSlices of an absent DRA driver', { driver });
+    return 'stop';
+  };
+  const backoff = { initialMs: 1_000, maxMs: 300_000 };
+  const warning = { logger, message: 'failed to wipe ResourceSlices', fields: { driver } };
+  await repeat(wipe, { clock, signal, initialDelayMs: wipeDelayMs, periodMs: wipeDelayMs, backoff, warning });
 }

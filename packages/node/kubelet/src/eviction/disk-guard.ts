@@ -11,7 +11,15 @@ import { existsSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Pod, claimOfDirectory, isCleanupPod, suspendedClaimRemedy } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
-import { errorMessageOf, sleep, unlessAborted, withAnySignal, writeFileDurably } from '@flotilla/base';
+import {
+  type NextRound,
+  errorMessageOf,
+  repeat,
+  unlessAborted,
+  withAnySignal,
+  within,
+  writeFileDurably,
+} from '@flotilla/base';
 import { listTrash } from '@flotilla/linux';
 import type { PodUse } from './order.ts';
 import type { Threshold } from './thresholds.ts';
@@ -109,18 +117,18 @@ export class DiskGuard {
 
   async run(relief: DiskRelief, signal: AbortSignal): Promise<void> {
     const { clock, logger } = this.#options;
-    while (!signal.aborted) {
-      let delayMs = idleIntervalMs;
+    const warning = { logger, message: 'failed to check the disk of the volumes' };
+    const round = async (): Promise<NextRound> => {
       try {
         await this.check(relief, signal);
-        if (!this.#isIdle()) delayMs = checkIntervalMs;
+        return { delayMs: this.#isIdle() ? idleIntervalMs : checkIntervalMs };
       } catch (error) {
         this.#outcome = 'failed';
         this.#isShortageInvestigated = false;
-        if (!signal.aborted) logger.warn('failed to check the disk of the volumes', { reason: errorMessageOf(error) });
+        throw error;
       }
-      await sleep(clock, delayMs, signal);
-    }
+    };
+    await repeat(round, { clock, signal, periodMs: idleIntervalMs, warning });
   }
 
   async check(relief: DiskRelief, signal: AbortSignal): Promise<void> {
@@ -181,12 +189,11 @@ export class DiskGuard {
 
   /** Returns undefined if measuring is slow. It then continues for a later check, so that purging need not wait. */
   async #investigate(relief: DiskRelief, signal: AbortSignal): Promise<Investigation | undefined> {
-    const [levels, waited] = [this.#levels(), new AbortController()];
+    const levels = this.#levels();
     const running =
       this.#investigation ?? this.#findCulprits(levels, relief, signal).then((culprits) => ({ levels, culprits }));
     this.#investigation = undefined;
-    const timeout = sleep(this.#options.clock, investigationWaitMs, waited.signal).then(() => undefined);
-    const result = await Promise.race([running, timeout]).finally(() => waited.abort());
+    const result = await within(running, { clock: this.#options.clock, timeoutMs: investigationWaitMs });
     if (!result) this.#investigation = running;
     return result;
   }

@@ -5,7 +5,7 @@
  */
 import { deepEqual, isCleanupPod, isFinished, tolerates, qosClassOf, type Pod } from '@flotilla/api';
 import type { EventDraft } from '@flotilla/api-client';
-import { errorMessageOf, sleep, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
+import { type Clock, type Logger, type TaskGroup, errorMessageOf, repeat, within } from '@flotilla/base';
 import { isCritical } from '../pod/pod-source.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import type { KillRequest, PodFailure } from '../pod/pod-events.ts';
@@ -116,9 +116,8 @@ export function createEvictions(options: EvictionsOptions): Evictions {
 
   const evict = async ({ pod, message, graceSeconds, isDisruption }: Eviction): Promise<void> => {
     logger.warn('evicting a pod', { ...podIdentityOf(pod), reason: message });
-    const timeout = new AbortController();
     const terminated = options.evict(pod, { failure: { reason, message, isDisruption }, graceSeconds });
-    await Promise.race([terminated, sleep(clock, terminationTimeoutMs, timeout.signal)]).finally(() => timeout.abort());
+    await within(terminated, { clock, timeoutMs: terminationTimeoutMs });
   };
 
   const enforceStorageLimits = storageLimitEnforcer(options, evict);
@@ -189,15 +188,15 @@ export function createEvictions(options: EvictionsOptions): Evictions {
     start(group) {
       if (diskGuard)
         group.run('volume disk', (signal) => diskGuard.run(diskRelief(options, activePods, evict), signal));
-      group.run('evictions', async (signal) => {
-        while (!signal.aborted) {
-          const delayMs = await synchronize().catch((error: unknown) => {
-            logger.warn('failed to check for node pressure', { reason: errorMessageOf(error) });
-            return monitoringIntervalMs;
-          });
-          await sleep(clock, delayMs, signal);
-        }
-      });
+      const warning = { logger, message: 'failed to check for node pressure' };
+      group.run('evictions', (signal) =>
+        repeat(async () => ({ delayMs: await synchronize() }), {
+          clock,
+          signal,
+          periodMs: monitoringIntervalMs,
+          warning,
+        }),
+      );
     },
     rejectionOf(pod) {
       if (!isCleanupPod(pod)) return rejectUnderPressure(pod, conditions);

@@ -26,7 +26,7 @@ export interface TrashPurge {
 }
 
 /** How long a directory is left alone after its removal has failed, for example because something is mounted in it. */
-const retryMs = 300_000;
+const failureHoldMs = 300_000;
 
 export function createTrashPurge({ root, trashMs, clock, logger, record }: TrashPurgeOptions): TrashPurge {
   const retryAtMs = new Map<string, number>();
@@ -34,7 +34,7 @@ export function createTrashPurge({ root, trashMs, clock, logger, record }: Trash
   const mayTry = (path: string): boolean => (retryAtMs.get(path) ?? -Infinity) <= clock.monotonicMs();
   const attempt = (remove: typeof removeTree, path: string): Promise<void> =>
     remove(path).catch((error: unknown) => {
-      retryAtMs.set(path, clock.monotonicMs() + retryMs);
+      retryAtMs.set(path, clock.monotonicMs() + failureHoldMs);
       logger.warn('failed to purge a volume from the trash', { path, reason: errorMessageOf(error) });
     });
   const listEntries = () => listTrash(root).filter(({ directory }) => mayTry(join(root, directory)));

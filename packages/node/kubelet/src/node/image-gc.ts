@@ -7,13 +7,13 @@
  * node or in the cluster's list of shared images.
  */
 import {
-  OperatingError,
-  durationMs,
-  errorMessageOf,
-  sleep,
   type Clock,
   type Logger,
   type TaskGroup,
+  OperatingError,
+  durationMs,
+  errorMessageOf,
+  repeat,
 } from '@flotilla/base';
 import type { EventDraft } from '@flotilla/api-client';
 import type { ImageService, RuntimeService } from '@flotilla/cri';
@@ -143,15 +143,15 @@ export function createImageGc(options: ImageGcOptions): ImageGc {
 async function collectImages(options: ImageGcOptions, signal: AbortSignal): Promise<void> {
   const { clock, logger, record } = options;
   let known: readonly KnownImage[] = [];
-  while (!signal.aborted) {
+  const round = async (): Promise<void> => {
     try {
       known = await collectOnce(options, known);
     } catch (error) {
       logger.warn('image garbage collection failed', { reason: errorMessageOf(error) });
       record({ type: 'Warning', reason: 'ImageGCFailed', message: errorMessageOf(error) });
     }
-    await sleep(clock, periodMs, signal);
-  }
+  };
+  await repeat(round, { clock, signal, periodMs });
 }
 
 async function removeAllUnused(options: ImageGcOptions): Promise<void> {

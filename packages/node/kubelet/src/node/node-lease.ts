@@ -14,7 +14,7 @@ import {
   startBackupRenewal,
   startProcessorMeter,
 } from '@flotilla/api-client/renewal';
-import { errorMessageOf, sleep, timeoutSignal, untilSharedMoment, type Clock, type Logger } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, repeat, timeoutSignal, untilSharedMoment } from '@flotilla/base';
 
 export interface NodeLeaseOptions {
   readonly client: ApiClient;
@@ -39,38 +39,40 @@ export const nodeLeaseNamespace = 'kube-node-lease';
 /**
  * The delay before a failed renewal is retried. It is short, so that one lost response does not let the Lease expire.
  */
-const retryMs = 500;
+const failurePauseMs = 500;
 
 /** Renews the lease until the signal is aborted. */
 export async function keepNodeLease(options: NodeLeaseOptions, signal: AbortSignal): Promise<void> {
   const { clock, logger, durationSeconds, nodeName } = options;
   const periodMs = (durationSeconds * 1000) / 4;
+  const backoff = Math.min(failurePauseMs, periodMs);
   const meter = startProcessorMeter(clock);
   let held: Lease | undefined;
   let backup: BackupRenewal | undefined;
   let isFirst = true;
-  while (!signal.aborted) {
+  const round = async (): Promise<{ delayMs: number } | 'stop'> => {
     const sentMs = clock.monotonicMs();
     const dueMs = sentMs + untilSharedMoment(clock, periodMs);
     try {
       held = await renew(options, { held, processor: meter.read(), signal });
     } catch (error) {
-      if (signal.aborted) break;
+      if (signal.aborted) return 'stop';
       // A conflict means that the renewal thread or another writer has updated the Lease. In that case, read the Lease
       // again and retry without a delay.
       const wasStale = held !== undefined && isConflict(error);
       held = undefined;
-      if (!isConflict(error))
-        logger.warn('the node lease was not renewed', { node: nodeName, reason: errorMessageOf(error) });
-      if (!wasStale) await sleep(clock, Math.min(retryMs, periodMs), signal);
-      continue;
+      if (wasStale) return await round();
+      if (isConflict(error)) return { delayMs: backoff };
+      throw error;
     }
     const ageMs = clock.monotonicMs() - sentMs;
     if (isFirst) backup = renewWhileBusy(options, ageMs);
     else backup?.renewed(ageMs);
     isFirst = false;
-    await sleep(clock, Math.max(0, dueMs - clock.monotonicMs()), signal);
-  }
+    return { delayMs: Math.max(0, dueMs - clock.monotonicMs()) };
+  };
+  const warning = { logger, message: 'the node lease was not renewed', fields: { node: nodeName } };
+  await repeat(round, { clock, signal, periodMs, backoff, warning });
   backup?.close();
   meter.close();
 }

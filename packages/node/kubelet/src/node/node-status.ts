@@ -19,11 +19,11 @@ import {
   type Clock,
   type Logger,
   type TaskGroup,
-  createBackoff,
-  isRecord,
+  Wakeup,
   errorMessageOf,
+  isRecord,
+  repeat,
   sleep,
-  systemRandomness,
 } from '@flotilla/base';
 import type { ImageService, RuntimeService } from '@flotilla/cri';
 import type { DeviceManager } from '../devices/device-manager.ts';
@@ -76,7 +76,7 @@ export function createNodeStatusUpdater(options: NodeStatusOptions): NodeStatusU
   const { client, clock, logger } = options;
   const name = options.node.nodeName;
   const informer = createInformer(client, nodes, { fieldSelector: `metadata.name=${name}`, clock, logger });
-  let nudge = new AbortController();
+  const wakeup = new Wakeup();
   let current: Node | undefined;
   /**
    * The resolve functions of pending `flush` calls. Each is called only after a sync that started after the `flush`
@@ -89,30 +89,22 @@ export function createNodeStatusUpdater(options: NodeStatusOptions): NodeStatusU
   });
 
   const keep = async (signal: AbortSignal): Promise<void> => {
-    const retry = createBackoff({ initialMs: 100, maxMs: 5_000 }, systemRandomness);
     await informer.waitForSync(signal);
-    informer.onChange({ updated: () => nudge.abort(), deleted: () => nudge.abort() });
+    informer.onChange({ updated: wakeup.wake, deleted: wakeup.wake });
     let writtenAtMs = -Infinity;
-    while (!signal.aborted) {
-      nudge = new AbortController();
-      let delayMs = checkMs;
-      try {
-        const due = clock.monotonicMs() - writtenAtMs >= heartbeatMs;
-        const waiting = flushers.length;
-        const node = await converge(options, { informer, due, signal });
-        for (const resolve of flushers.splice(0, waiting)) resolve();
-        if (node) writtenAtMs = clock.monotonicMs();
-        current = node ?? informer.get(name) ?? (await client.resource(nodes).get({ name }, { signal }));
-        settle();
-        retry.reset();
-        if (node) await sleep(clock, writePauseMs, signal);
-      } catch (error) {
-        if (signal.aborted) return;
-        delayMs = retry.nextMs();
-        logger.warn('failed to update the node status', { node: name, reason: errorMessageOf(error) });
-      }
-      await sleep(clock, delayMs, signal, nudge.signal);
-    }
+    const backoff = { initialMs: 100, maxMs: 5_000 };
+    const warning = { logger, message: 'failed to update the node status', fields: { node: name } };
+    const round = async (): Promise<void> => {
+      const due = clock.monotonicMs() - writtenAtMs >= heartbeatMs;
+      const waiting = flushers.length;
+      const node = await converge(options, { informer, due, signal });
+      for (const resolve of flushers.splice(0, waiting)) resolve();
+      if (node) writtenAtMs = clock.monotonicMs();
+      current = node ?? informer.get(name) ?? (await client.resource(nodes).get({ name }, { signal }));
+      settle();
+      if (node) await sleep(clock, writePauseMs, signal);
+    };
+    await repeat(round, { clock, signal, periodMs: checkMs, backoff, wakeup, warning });
   };
 
   return {
@@ -120,12 +112,12 @@ export function createNodeStatusUpdater(options: NodeStatusOptions): NodeStatusU
       informer.start(group);
       group.run('node', keep);
     },
-    resync: () => nudge.abort(),
+    resync: wakeup.wake,
     flush: (signal) =>
       new Promise((resolve) => {
         flushers.push(resolve);
         signal.addEventListener('abort', () => resolve(), { once: true });
-        nudge.abort();
+        wakeup.wake();
       }),
     current: () => current,
     registered: (signal) =>

@@ -4,7 +4,7 @@
  */
 import { type Node, nodes } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { type Clock, type Logger, createBackoff, errorMessageOf, sleep, systemRandomness } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, poll } from '@flotilla/base';
 
 interface PodCidrOptions {
   readonly client: ApiClient;
@@ -17,16 +17,19 @@ interface PodCidrOptions {
 export async function awaitPodCidr({ client, nodeName: name, clock, logger }: PodCidrOptions): Promise<string> {
   const resource = client.resource(nodes);
   const bare: Node = { apiVersion: 'v1', kind: 'Node', metadata: { name }, spec: {} };
-  const backoff = createBackoff({ initialMs: 50, maxMs: 1_000 }, systemRandomness);
-  for (let attempt = 1; ; attempt++) {
-    let reason = 'the controller manager has not allocated one';
-    try {
-      const { spec } = (await unlessNotFound(resource.get({ name }))) ?? (await resource.create(bare));
-      if (spec.podCIDRs?.[0] !== undefined) return spec.podCIDRs[0];
-    } catch (error) {
-      reason = errorMessageOf(error);
-    }
-    if (attempt % 10 === 0) logger.warn("waiting for the node's pod CIDR", { node: name, reason });
-    await sleep(clock, backoff.nextMs());
-  }
+  let attempts = 0;
+  return await poll(
+    async () => {
+      let reason = 'the controller manager has not allocated one';
+      try {
+        const { spec } = (await unlessNotFound(resource.get({ name }))) ?? (await resource.create(bare));
+        if (spec.podCIDRs?.[0] !== undefined) return spec.podCIDRs[0];
+      } catch (error) {
+        reason = errorMessageOf(error);
+      }
+      if (++attempts % 10 === 0) logger.warn("waiting for the node's pod CIDR", { node: name, reason });
+      return undefined;
+    },
+    { clock, interval: { initialMs: 50, maxMs: 1_000 } },
+  );
 }

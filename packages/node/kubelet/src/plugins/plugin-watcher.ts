@@ -5,7 +5,7 @@
  */
 import { type FSWatcher, existsSync, readdirSync, statSync, watch } from 'node:fs';
 import { join } from 'node:path';
-import { OperatingError, createBackoff, errorMessageOf, sleep, systemRandomness } from '@flotilla/base';
+import { OperatingError, Wakeup, errorMessageOf, repeat, retry } from '@flotilla/base';
 import { registrationService } from '@flotilla/wire/csi';
 import type { NodePluginsOptions, RegisterPlugin } from './node-plugins.ts';
 import { withService } from './plugin-channel.ts';
@@ -42,9 +42,11 @@ export async function watchPlugins(options: WatcherOptions, signal: AbortSignal)
   };
 
   let firstScan: Promise<void> | undefined;
-  while (!signal.aborted) {
-    const changed = new AbortController();
-    const watcher = tryWatch(options, () => changed.abort());
+  let watcher: FSWatcher | undefined;
+  const wakeup = new Wakeup();
+  const round = (): void => {
+    watcher?.close();
+    watcher = tryWatch(options, wakeup.wake);
     try {
       const attempts = scan(socketsIn(directory));
       firstScan ??= attempts.then(markScanned);
@@ -52,9 +54,9 @@ export async function watchPlugins(options: WatcherOptions, signal: AbortSignal)
       logger.warn('failed to read the plugin registry', { reason: errorMessageOf(error) });
       markScanned();
     }
-    await sleep(clock, scanMs, signal, changed.signal);
-    watcher?.close();
-  }
+  };
+  await repeat(round, { clock, signal, periodMs: scanMs, wakeup });
+  watcher?.close();
   await scan(new Map());
 }
 
@@ -87,19 +89,21 @@ interface Socket {
 
 async function keepTrying(options: WatcherOptions, { path, removed }: Socket, tried: () => void): Promise<void> {
   const { clock, logger } = options;
-  const retry = createBackoff({ initialMs: 100, maxMs: 60_000 }, systemRandomness);
-  while (!removed.aborted) {
+  const attempt = async (): Promise<void> => {
     const failed = new AbortController();
     try {
-      return await register(options, path, AbortSignal.any([removed, failed.signal]));
+      await register(options, path, AbortSignal.any([removed, failed.signal]));
     } catch (error) {
       failed.abort();
-      if (!removed.aborted) logger.warn('failed to register a plugin', { socket: path, reason: errorMessageOf(error) });
+      throw error;
     } finally {
       tried();
     }
-    await sleep(clock, retry.nextMs(), removed);
-  }
+  };
+  const backoff = { initialMs: 100, maxMs: 60_000 };
+  const warning = { logger, message: 'failed to register a plugin', fields: { socket: path } };
+  // Only the removal of the socket ends the attempts.
+  await retry(attempt, { clock, signal: removed, backoff, warning }).catch(() => undefined);
 }
 
 function register({ types, logger }: WatcherOptions, socket: string, gone: AbortSignal): Promise<void> {

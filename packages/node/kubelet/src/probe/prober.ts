@@ -7,7 +7,7 @@
  * does not stay unready for ten. A probe with a `successThreshold` above 1 always keeps its period.
  */
 import { type Container, type Pod, type Probe, findCondition } from '@flotilla/api';
-import { sleep, type Clock } from '@flotilla/base';
+import { type Clock, type NextRound, repeat, sleep } from '@flotilla/base';
 import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
 import type { TargetChecks } from '../pod/chosen-targets.ts';
 import { findContainerStatus } from '../pod/pod-spec.ts';
@@ -124,27 +124,26 @@ export function createProber({ changed, failed, warned, ...options }: ProberOpti
     // Readiness failures during the first period are not reported, because a container needs a moment to start serving.
     let toldAtMs = kind === 'Readiness' ? clock.monotonicMs() : -Infinity;
     const isWanted = (): boolean => !signal.aborted && (kind === 'Readiness' || !isTerminating);
-    for (let runs = 1; isWanted(); runs++) {
-      const timeoutMs = timeoutSeconds * 1000;
-      const target = { ...options, pod, container, containerId, podAddress, timeoutMs, signal };
+    const periodMs = periodSeconds * 1000;
+    let runs = 0;
+    const round = async (): Promise<NextRound> => {
+      if (!isWanted()) return 'stop';
+      runs++;
+      const target = { ...options, pod, container, containerId, podAddress, timeoutMs: timeoutSeconds * 1000, signal };
       const result = await freezer.shield(containerId, () => runProbeAction(probe, target));
-      if (!isWanted()) return;
+      if (!isWanted()) return 'stop';
       if (kind === 'Readiness' && state.isReadinessPending && (result.success || runs >= failureThreshold)) {
         state.isReadinessPending = false;
         if (!result.success && pod && runHooks.reportsFailedReadiness(pod)) changed();
       }
       const isIgnored = isInconclusive(result, pod);
-      // Report a failure at most once per period, even though a new container's readiness probe runs more often than
-      // that.
-      if (!result.success && clock.monotonicMs() - toldAtMs >= periodSeconds * 1000) {
+      // Report a failure at most once per period, even though a new container's readiness probe runs more often.
+      if (!result.success && clock.monotonicMs() - toldAtMs >= periodMs) {
         toldAtMs = clock.monotonicMs();
         const outcome = isIgnored ? 'errored and resulted in unknown state' : 'failed';
         failed(container, `${kind} probe ${outcome}: ${result.message}`);
       }
-      if (isIgnored) {
-        await sleep(clock, periodSeconds * 1000, signal);
-        continue;
-      }
+      if (isIgnored) return undefined;
       addCount(counts, { container: container.name, kind, result: result.success ? 'successful' : 'failed' });
       successes = result.success ? successes + 1 : 0;
       failures = result.success ? 0 : failures + 1;
@@ -152,12 +151,13 @@ export function createProber({ changed, failed, warned, ...options }: ProberOpti
       if (result.success) eagerUntilMs = -Infinity;
       const verdict = successes >= successThreshold ? true : failures >= failureThreshold ? false : undefined;
       if (verdict !== undefined && judge(state, kind, verdict)) changed();
-      if (kind === 'Startup' && (state.started || state.failure !== undefined)) return;
-      if (kind === 'Liveness' && state.failure !== undefined) return;
-      const waitMs = periodSeconds * 1000;
-      await sleep(clock, clock.monotonicMs() < eagerUntilMs ? Math.min(eagerMs, waitMs) : waitMs, signal);
+      if (kind === 'Startup' && (state.started || state.failure !== undefined)) return 'stop';
+      if (kind === 'Liveness' && state.failure !== undefined) return 'stop';
+      const delayMs = clock.monotonicMs() < eagerUntilMs ? Math.min(eagerMs, periodMs) : periodMs;
       eagerMs = Math.min(eagerMaxMs, eagerMs * 2);
-    }
+      return { delayMs };
+    };
+    await repeat(round, { clock, signal, periodMs });
   };
 
   const run = async (probed: ProbedContainer, state: ProbeState): Promise<void> => {

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { type Pod, queryFlag, replicaLogParameter } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import { type LogRequest, type LogStream, readLog, type RuntimeService } from '@flotilla/cri';
-import type { Replicas } from '../docker/replicas.ts';
+import type { Replicas } from '../docker/hooks.ts';
 import { findContainer, findContainerStatus } from '../pod/pod-spec.ts';
 import { startedContainers, type ContainerTarget } from './containers.ts';
 import { HttpProblem } from './http-problem.ts';

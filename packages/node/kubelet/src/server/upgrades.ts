@@ -17,7 +17,7 @@ import { podNameLabel, podNamespaceLabel } from '../pod/pod-identity.ts';
 import { startedContainers, type PodTarget } from './containers.ts';
 import { HttpProblem } from './http-problem.ts';
 import { beginAttach } from './streaming/begin-attach.ts';
-import { beginExec } from '../docker/commands.ts';
+import { runHooks } from '../docker/hooks.ts';
 import { joinProgram, wantedStreams, type CommandChannels, type WantedStreams } from './streaming/command-channels.ts';
 import { forwardOverChannels, forwardOverSpdy, isPort, type DialPort } from './streaming/port-forward.ts';
 import { spdyChannels, spdyCommandProtocols } from './streaming/spdy-channels.ts';
@@ -62,7 +62,7 @@ export async function answerUpgrade(options: StreamingOptions, upgrade: Upgrade)
     const begin = ({ stdin }: CommandChannels): Promise<ConnectedProgram> =>
       action === 'attach'
         ? beginAttach(options, found.id, stdin)
-        : beginExec(options.streaming, {
+        : runHooks.beginExec(options.streaming, {
             container_id: found.id,
             stdin: wanted.stdin,
             cmd: url.searchParams.getAll('command'),

@@ -9,7 +9,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type VolumeAnswers, type VolumeFrame, encodeVolumeFrame, maxPieceBytes } from '@flotilla/api-client';
-import { type Clock, errorMessageOf, readBytes, sleep } from '@flotilla/base';
+import { type Clock, type NextRound, errorMessageOf, readBytes, repeat } from '@flotilla/base';
 import { HttpProblem } from './http-problem.ts';
 import type { LocalMounts } from '../volume/local-mounts.ts';
 import type { VolumeFiles } from '../volume/volume-files.ts';
@@ -104,17 +104,19 @@ export async function serveVolumes(
   const { searchParams: query } = url;
   const directory = query.get('directory') ?? '';
   const keepAliveUntilStalled = async (): Promise<never> => {
-    for (let idleMs = 0, last = ''; idleMs < stallMs;) {
-      await sleep(clock, keepaliveMs, signal);
-      signal.throwIfAborted();
+    let [idleMs, last] = [0, ''];
+    const round = (): NextRound => {
       // The operation is waiting for a slow client.
-      if (response.writableNeedDrain) continue;
+      if (response.writableNeedDrain) return undefined;
       write('keepalive', Buffer.alloc(0));
       const activity = files.readActivity(directory, signal);
       // A removal shows no activity, and no pod waits for it.
       idleMs = activity === last && name !== 'remove' ? idleMs + keepaliveMs : 0;
       last = activity;
-    }
+      return idleMs < stallMs ? undefined : 'stop';
+    };
+    await repeat(round, { clock, signal, periodMs: keepaliveMs, initialDelayMs: keepaliveMs });
+    signal.throwIfAborted();
     throw new Error(`the volume operation "${name}" made no progress for ${stallMs / 1000} s: check the node's disk`);
   };
   try {

@@ -6,13 +6,13 @@
  */
 import { isFinished, type Pod } from '@flotilla/api';
 import {
+  type Clock,
+  type Logger,
   OperatingError,
   durationMs,
   errorMessageOf,
-  sleep,
   timeoutSignal,
-  type Clock,
-  type Logger,
+  within,
 } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import type { KillRequest } from '../pod/pod-events.ts';
@@ -149,10 +149,8 @@ async function killByPriority(pods: readonly Pod[], options: NodeShutdownOptions
     ascending.findLast(({ priority }) => priority <= (spec.priority ?? 0)) ?? ascending[0];
   for (const period of ascending) {
     const group = pods.filter((pod) => !isFinished(pod) && periodOf(pod) === period);
-    const done = new AbortController();
     const terminated = Promise.all(group.map((pod) => kill(pod, { failure, graceSeconds: period.graceSeconds })));
-    await Promise.race([terminated, sleep(clock, period.graceSeconds * 1_000, done.signal)]);
-    done.abort();
+    await within(terminated, { clock, timeoutMs: period.graceSeconds * 1_000 });
   }
 }
 

@@ -3,7 +3,7 @@
  * grace period. The Pod objects are not changed, so the next kubelet starts the same pods again.
  */
 import type { Pod } from '@flotilla/api';
-import { type Clock, OperatingError, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, within } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import type { ContainerStops } from '../container/container-stops.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
@@ -91,10 +91,8 @@ export async function stopAllPods(specs: readonly Pod[], options: StopAllPodsOpt
 
 async function stopSandboxes({ runtime, clock }: StopAllPodsOptions): Promise<void> {
   const { items } = await runtime.listPodSandbox({});
-  const done = new AbortController();
-  const stopped = Promise.all(items.map(({ id }) => stopSandbox(runtime, id, 0))).finally(() => done.abort());
-  await Promise.race([stopped, sleep(clock, teardownTimeoutSeconds * 1000, done.signal)]);
-  if (done.signal.aborted) return void (await stopped);
+  const stopped = Promise.all(items.map(({ id }) => stopSandbox(runtime, id, 0)));
+  if (await within(stopped, { clock, timeoutMs: teardownTimeoutSeconds * 1000 })) return;
   throw new OperatingError(
     'RUNTIME_FAILED',
     `the runtime has not stopped the pods' sandboxes after ${teardownTimeoutSeconds} s`,
@@ -115,7 +113,7 @@ async function terminateTogether(group: readonly PodInRuntime[], options: StopAl
     ),
   );
   const longestSeconds = Math.max(0, ...group.map(({ graceSeconds }) => graceSeconds)) + runtimeMarginSeconds;
-  await Promise.race([terminated, sleep(clock, longestSeconds * 1000, AbortSignal.any([done.signal, kill]))]);
+  await within(terminated, { clock, timeoutMs: longestSeconds * 1000, signal: kill });
   done.abort();
 }
 

@@ -4,7 +4,7 @@
  */
 import { pods, type Node, type Pod } from '@flotilla/api';
 import { isAlreadyExists, isNotFound, type ApiClient } from '@flotilla/api-client';
-import { errorMessageOf, sleep, type Clock, type Logger } from '@flotilla/base';
+import { type Clock, type Logger, type NextRound, Wakeup, repeat } from '@flotilla/base';
 import { staticUidOf } from '../pod/pod-source.ts';
 import { buildMirrorPod } from './static-pods.ts';
 
@@ -28,12 +28,13 @@ export interface MirrorPods {
 }
 
 const resyncMs = 10_000;
-const retryMs = 1_000;
+/** The pause after a failed sync, and while the Node is unknown. */
+const shortPauseMs = 1_000;
 
 export function createMirrorPods(options: MirrorPodsOptions): MirrorPods {
   const { client, clock, logger } = options;
   const resource = client.resource(pods);
-  let nudge = new AbortController();
+  const wakeup = new Wakeup();
 
   const remove = async ({ metadata }: Pod, signal: AbortSignal): Promise<void> => {
     const { namespace = '', name, uid = '' } = metadata;
@@ -60,22 +61,15 @@ export function createMirrorPods(options: MirrorPodsOptions): MirrorPods {
   };
 
   return {
-    resync: () => nudge.abort(),
+    resync: wakeup.wake,
     async run(signal) {
-      while (!signal.aborted) {
-        nudge = new AbortController();
-        const uid = options.node()?.metadata.uid;
-        const staticPods = options.staticPods();
-        let delayMs = uid === undefined ? retryMs : resyncMs;
-        try {
-          if (uid !== undefined && staticPods) await converge(staticPods, uid, signal);
-        } catch (error) {
-          if (signal.aborted) return;
-          delayMs = retryMs;
-          logger.warn('failed to sync mirror pods', { reason: errorMessageOf(error) });
-        }
-        await sleep(clock, delayMs, signal, nudge.signal);
-      }
+      const warning = { logger, message: 'failed to sync mirror pods' };
+      const round = async (): Promise<NextRound> => {
+        const [uid, staticPods] = [options.node()?.metadata.uid, options.staticPods()];
+        if (uid !== undefined && staticPods) await converge(staticPods, uid, signal);
+        return { delayMs: uid === undefined ? shortPauseMs : resyncMs };
+      };
+      await repeat(round, { clock, signal, periodMs: resyncMs, backoff: shortPauseMs, wakeup, warning });
     },
   };
 }

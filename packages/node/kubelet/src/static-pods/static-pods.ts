@@ -16,7 +16,7 @@ import {
   withAppArmorFields,
   withPodLevelDefaults,
 } from '@flotilla/api';
-import { errorMessageOf, sleep, type Clock, type Logger } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, repeat, sleep } from '@flotilla/base';
 import { readTextFile } from '@flotilla/base/text-file';
 import { watchDirectory } from '@flotilla/cri';
 import { sourceAnnotation } from '../pod/pod-source.ts';
@@ -46,7 +46,7 @@ export async function followStaticPods(options: StaticPodsOptions, signal: Abort
   const { directory, clock, logger } = options;
   const known = new Map<string, { readonly text: string; readonly pod: Pod | undefined }>();
   let hasChanged = true;
-  while (!signal.aborted) {
+  const round = async (): Promise<void> => {
     const noticed = new AbortController();
     const watch = watchDirectory(directory, () => noticed.abort());
     const names = existsSync(directory) ? readdirSync(directory).filter((name) => !name.startsWith('.')) : [];
@@ -67,8 +67,8 @@ export async function followStaticPods(options: StaticPodsOptions, signal: Abort
     hasChanged = false;
     await sleep(clock, rereadMs, signal, noticed.signal);
     watch.close();
-    await sleep(clock, settleMs, signal);
-  }
+  };
+  await repeat(round, { clock, signal, periodMs: settleMs });
 }
 
 /**

@@ -20,8 +20,7 @@ import { readySandbox, type PodView } from '../pod/pod-view.ts';
 import { isSidecar } from '../pod/pod-spec.ts';
 import { currentRound } from '../pod/restart-rounds.ts';
 import type { PodFailure } from '../pod/pod-events.ts';
-import { dockerConditions } from '../docker/image-settings.ts';
-import type { PauseCondition } from '../docker/pause.ts';
+import { type PauseCondition, runHooks } from '../docker/hooks.ts';
 
 /** A pod's state, as its worker sees it. */
 export interface PodProgress {
@@ -150,7 +149,7 @@ function conditionsOf(input: PodStatusInput, findings: Findings): PodCondition[]
     ...(mayRestartAll(pod) ? [['AllContainersRestarting', allRestartingOf(input, findings)] as const] : []),
     ...(input.resize ? [[input.resize.type, { holds: true, ...input.resize }] as const] : []),
     ...(failure?.isDisruption ? [disruption(failure)] : []),
-    ...dockerConditions(pod, input.view, input.isReadinessPending),
+    ...runHooks.conditions(pod, input.view, input.isReadinessPending),
     ...(input.pause ? [input.pause] : []),
   ];
   return verdicts.map(([type, { holds: isTrue, reason, message }]) => {

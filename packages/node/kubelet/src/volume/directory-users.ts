@@ -9,7 +9,7 @@ import {
   suspendedClaimRemedy,
 } from '@flotilla/api';
 import { type ApiClient, keyOf, unlessNotFound } from '@flotilla/api-client';
-import { type Clock, OperatingError, errorCodeOf, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, errorCodeOf, poll } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import { podIdentityOf, podNameLabel, podNamespaceLabel, podUidLabel } from '../pod/pod-identity.ts';
 import { readClaim } from './claims.ts';
@@ -73,19 +73,16 @@ export async function awaitDeletedPods(
   { metadata }: Pod,
   signal: AbortSignal,
 ): Promise<void> {
-  for (let waitedMs = 0; ; waitedMs += pollMs) {
+  let deleted: Readonly<Record<string, string>> | undefined;
+  const areGone = async (): Promise<boolean> => {
     const neighbors = (await listRunning(options)).filter((labels) => labels[podNamespaceLabel] === metadata.namespace);
     const known = new Set(options.pods().map((pod) => pod.metadata.uid));
-    const deleted = neighbors.find((labels) => !known.has(labels[podUidLabel]));
-    if (!deleted) return;
-    if (waitedMs >= deletedPodWaitMs)
-      throw new OperatingError(
-        'MOUNT_FAILED',
-        `the deleted pod ${deleted[podNameLabel]} is still stopping, and may be using the volume`,
-      );
-    await sleep(options.clock, pollMs, signal);
-    signal.throwIfAborted();
-  }
+    deleted = neighbors.find((labels) => !known.has(labels[podUidLabel]));
+    return !deleted;
+  };
+  if (await poll(areGone, { clock: options.clock, signal, interval: pollMs, timeoutMs: deletedPodWaitMs })) return;
+  const text = `the deleted pod ${deleted?.[podNameLabel]} is still stopping, and may be using the volume`;
+  throw new OperatingError('MOUNT_FAILED', text);
 }
 
 /** Returns the labels of each running container. */

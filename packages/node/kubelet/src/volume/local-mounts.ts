@@ -25,7 +25,7 @@ import {
   sharedVolumeLabel,
 } from '@flotilla/api';
 import { keyOf, nameKey } from '@flotilla/api-client';
-import { OperatingError, sleep, syncDirectory } from '@flotilla/base';
+import { OperatingError, poll, syncDirectory } from '@flotilla/base';
 import { podIdentityOf, podUidLabel } from '../pod/pod-identity.ts';
 import { type DirectoryUsersOptions, awaitDeletedPods, trackDirectoryUsers } from './directory-users.ts';
 import type { BoundClaim, ClaimedPath } from './claims.ts';
@@ -141,23 +141,25 @@ export function createLocalMounts(options: LocalMountsOptions): LocalMounts {
   return {
     async mount(pod, bound, signal) {
       await awaitDeletedPods(options, pod, signal);
-      const deadlineMs = clock.monotonicMs() + recordTimeoutMs;
-      while (clock.monotonicMs() < deadlineMs) {
-        const decision = await attempt(bound, signal, (volume) => {
-          const decided = decideMount(volume, { nodeName, root, exists, findMissingDisk });
-          if (decided.action === 'mount') grant(pod, bound, decided.path);
-          return decided;
-        });
-        if (decision.action === 'refuse') throw new OperatingError('MOUNT_FAILED', decision.reason);
-        if (decision.action === 'mount') {
-          const takesGroup = bound.persistentVolume.spec.local !== undefined;
-          return { path: takesGroup ? realpathSync(decision.path) : decision.path, takesGroup };
-        }
-        if (decision.action === 'create' && !exists(decision.path)) await createDirectory(decision.path);
-        options.created();
-        await sleep(clock, recordPollMs, signal);
-        signal.throwIfAborted();
-      }
+      const mounted = await poll(
+        async () => {
+          const decision = await attempt(bound, signal, (volume) => {
+            const decided = decideMount(volume, { nodeName, root, exists, findMissingDisk });
+            if (decided.action === 'mount') grant(pod, bound, decided.path);
+            return decided;
+          });
+          if (decision.action === 'refuse') throw new OperatingError('MOUNT_FAILED', decision.reason);
+          if (decision.action === 'mount') {
+            const takesGroup = bound.persistentVolume.spec.local !== undefined;
+            return { path: takesGroup ? realpathSync(decision.path) : decision.path, takesGroup };
+          }
+          if (decision.action === 'create' && !exists(decision.path)) await createDirectory(decision.path);
+          options.created();
+          return undefined;
+        },
+        { clock, signal, interval: recordPollMs, timeoutMs: recordTimeoutMs },
+      );
+      if (mounted) return mounted;
       const text = `the provisioner has not yet recorded the new directory of claim ${keyOf(bound.claim)}`;
       throw new OperatingError('MOUNT_FAILED', text);
     },

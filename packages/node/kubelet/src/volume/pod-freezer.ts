@@ -1,6 +1,6 @@
 /** Freezes the pods of a volume while its copy catches up, and keeps their probes from noticing. */
 import type { Pod } from '@flotilla/api';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, createLock } from '@flotilla/base';
 import type { RuntimeService, StreamingService } from '@flotilla/cri';
 import { type TreeWriters, thawRecorded, whileFrozen } from '@flotilla/linux';
 import { podIdentityOf, podUidLabel } from '../pod/pod-identity.ts';
@@ -21,8 +21,8 @@ export function createPodFreezer(
   thawRecorded(recordFile);
   const probes = new Set<{ readonly containerId: string; wasFrozen: boolean }>();
   let frozenIds: readonly string[] = [];
-  /** Freezes take turns, because the end of one would thaw the pods of another. */
-  let thawed: Promise<unknown> = Promise.resolve();
+  /** Only one freeze runs at a time, because the end of one would thaw the pods of another. */
+  const withLock = createLock();
 
   const listContainers = async (pods: readonly Pod[]): Promise<readonly string[]> => {
     const uids = new Set<string | undefined>(pods.map((pod) => podIdentityOf(pod).uid));
@@ -47,16 +47,12 @@ export function createPodFreezer(
       if ((await listIds()).length === 0) return undefined;
       return {
         findRoots: async () => findRoots(await listIds()),
-        whileFrozen(work) {
-          const result = thawed.then(async () => freeze(await listIds(), work));
-          thawed = Promise.allSettled([result]);
-          return result;
-        },
+        whileFrozen: (work) => withLock(async () => freeze(await listIds(), work)),
       };
     },
     async shield(containerId, probe) {
       for (;;) {
-        while (frozenIds.includes(containerId)) await thawed;
+        while (frozenIds.includes(containerId)) await withLock(() => undefined);
         const running = { containerId, wasFrozen: false };
         probes.add(running);
         const result = await probe().finally(() => probes.delete(running));

@@ -8,11 +8,17 @@
 import { existsSync, mkdirSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Pod, Volume } from '@flotilla/api';
-import { type Logger, OperatingError, errorMessageOf, memoizedWeakly, removeIfEmpty } from '@flotilla/base';
+import {
+  type Logger,
+  OperatingError,
+  createKeyedLock,
+  errorMessageOf,
+  memoizedWeakly,
+  removeIfEmpty,
+} from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { NodeRuntime } from '@flotilla/cri';
 import { isBelow, removeMountPoints, toolEnvironment, unmountBelow } from '@flotilla/linux';
-import { createKeyedLock } from '../pod/keyed-lock.ts';
 import { podIdentityOf, podsDirectoryIn } from '../pod/pod-identity.ts';
 import { listHostPaths } from './node-directories.ts';
 import type { PodDirectories } from './pod-directories.ts';

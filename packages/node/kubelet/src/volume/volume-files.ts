@@ -14,11 +14,11 @@ import type { VolumeAnswers } from '@flotilla/api-client';
 import {
   type Clock,
   type Logger,
-  OperatingError,
   type Timer,
+  OperatingError,
   errorMessageOf,
-  sleep,
   syncDirectory,
+  within,
 } from '@flotilla/base';
 import {
   type TreeWriters,
@@ -252,10 +252,9 @@ function usageReporter({ root, suspensions, signal, clock, logger }: VolumeFiles
     }
   };
   return async () => {
-    const [directories, waited] = [listVolumeDirectories(root), new AbortController()];
+    const directories = listVolumeDirectories(root);
     measuring ??= measureAll(directories).finally(() => (measuring = undefined));
-    await Promise.race([measuring, sleep(clock, usageWaitMs, waited.signal)]);
-    waited.abort();
+    await within(measuring, { clock, timeoutMs: usageWaitMs });
     return {
       bytes: Object.fromEntries(sizes),
       suspended: [...directories, ...listTrash(root).map(({ directory }) => directory)].filter(

@@ -73,8 +73,8 @@ const reasons: Readonly<Record<ContainerReplacement['why'], string>> = {
   Volume: 'lost a volume',
 };
 
-/** The retry delay after a failure whose cause lies outside the kubelet. */
-const retryMs = 5_000;
+/** The delay of the next sync after a failure whose cause lies outside the kubelet. */
+const blockedResyncMs = 5_000;
 
 export function createContainerSync(steps: SyncSteps, options: ContainerSyncOptions): ContainerSync {
   const { stops, resizer, fieldChecks, volumes, startSandbox, startContainer } = steps;
@@ -106,7 +106,7 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
       .stop({ pod, container, containerId: view.id, podAddress, graceSeconds, message })
       .catch(async (error: unknown) => {
         logger.warn('failed to stop a container', { ...podIdentityOf(pod), reason: errorMessageOf(error) });
-        await sleep(clock, retryMs, signal);
+        await sleep(clock, blockedResyncMs, signal);
       })
       .finally(wake);
   };
@@ -160,7 +160,7 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
       const blocked = await start(granted, admitStarts(granted, plan, fieldChecks, waiting), view);
       if (blocked) options.counters?.countFailure(pod);
       const isResizeDeferred = resizer.conditionOf(pod, view)?.reason === 'Deferred';
-      return { resyncMs: Math.min(blocked || isResizeDeferred ? retryMs : Infinity, ...plan.waits.values()) };
+      return { resyncMs: Math.min(blocked || isResizeDeferred ? blockedResyncMs : Infinity, ...plan.waits.values()) };
     },
     granted: resizer.granted,
     waitingOf: (name) => waiting.get(name),

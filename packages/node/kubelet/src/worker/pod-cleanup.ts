@@ -5,7 +5,7 @@
 import type { Pod } from '@flotilla/api';
 import type { RuntimeService } from '@flotilla/cri';
 import type { DeviceManager } from '../devices/device-manager.ts';
-import type { Replicas } from '../docker/replicas.ts';
+import type { Replicas } from '../docker/hooks.ts';
 import type { NodeClaims } from '../dra/node-claims.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import type { PodLogs } from '../pod/pod-logs.ts';

@@ -4,7 +4,7 @@
  */
 import { pods, timestamp, type Pod } from '@flotilla/api';
 import { createInformer, type ApiClient, type Informer } from '@flotilla/api-client';
-import { errorMessageOf, sleep, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
+import { type Clock, type Logger, type TaskGroup, errorMessageOf, repeat, within } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import type { KillRequest } from '../pod/pod-events.ts';
 import { podIdentityOf, podUidLabel } from '../pod/pod-identity.ts';
@@ -120,13 +120,13 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
   const wanted = { informer, statics: () => statics, workers, stopping: new Set<string>() };
   const housekeep = async (signal: AbortSignal): Promise<void> => {
     await informer.waitForSync(signal);
-    while (!signal.aborted) {
+    const round = async (): Promise<void> => {
       await stopOrphans(options, wanted, signal).catch((error: unknown) =>
         logger.warn('housekeeping failed', { reason: errorMessageOf(error) }),
       );
       for (const { worker } of workers.values()) worker.checkVolumes();
-      await sleep(clock, housekeepingMs, signal);
-    }
+    };
+    await repeat(round, { clock, signal, periodMs: housekeepingMs });
   };
 
   const followRuntime = async (signal: AbortSignal): Promise<void> => {
@@ -226,9 +226,7 @@ async function stopOrphans(
       }
     });
   // A long grace period must not hold up the housekeeping. Such a pod keeps its files until a later round.
-  const waited = new AbortController();
-  await Promise.race([Promise.all(stops), sleep(clock, housekeepingMs, signal, waited.signal)]);
-  waited.abort();
+  await within(Promise.all(stops), { clock, signal, timeoutMs: housekeepingMs });
   for (const uid of remaining.values()) known.add(uid);
   // Skip the removal of files until the manifests have been read, because before then the files of a static pod would
   // look orphaned.

@@ -8,14 +8,16 @@
  * runtime. A terminated pod may stay in the API server for days, so its removal is tracked separately, as the
  * `DesiredState`.
  */
-import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { findCondition, isFinished, pods, type Container, type Pod, type PodStatus } from '@flotilla/api';
 import { isConflict, isNotFound, type ApiClient } from '@flotilla/api-client';
 import {
   type Clock,
   type Logger,
+  Wakeup,
+  atTurnEnd,
   createBackoff,
   errorMessageOf,
+  repeat,
   sleep,
   systemRandomness,
   timeoutSignal,
@@ -24,7 +26,7 @@ import {
 import type { RuntimeService } from '@flotilla/cri';
 import type { PodAdmission } from '../admission/admission.ts';
 import type { ContainerStops } from '../container/container-stops.ts';
-import type { Pause } from '../docker/pause.ts';
+import { type Pause, stopHooks } from '../docker/hooks.ts';
 import type { KillRequest, PodFailure, RecordPodEvent } from '../pod/pod-events.ts';
 import { podIdentityOf, type PodIdentity } from '../pod/pod-identity.ts';
 import { withPodLimits } from '../pod/pod-limits.ts';
@@ -40,7 +42,6 @@ import type { PodVolumes } from '../volume/pod-volumes.ts';
 import type { ContainerSync } from './container-sync.ts';
 import type { PodCleanup } from './pod-cleanup.ts';
 import { createPodTermination, type PodTermination } from './pod-termination.ts';
-import { stopHooks } from '../docker/hooks.ts';
 
 export interface PodWorkerOptions {
   readonly runtime: RuntimeService;
@@ -103,7 +104,7 @@ const relistMs = 60_000;
 const quickTerminationMs = 1_000;
 /** As in Kubernetes, the status skips the gap between a container and its successor with a new image, unless it is longer. */
 const quickReplacementMs = 3_000;
-const unmountRetryMs = 5_000;
+const unmountPauseMs = 5_000;
 /** How long the removal of a deleted pod waits for its final status to be written. */
 const finalStatusTimeoutMs = 10_000;
 
@@ -133,8 +134,7 @@ export class PodWorker {
   readonly terminated = new Promise<void>((resolve) => {
     this.#resolveTerminated = resolve;
   });
-  /** Aborted to wake the worker. */
-  #nudge = new AbortController();
+  readonly #wakeup = new Wakeup();
 
   constructor(pod: Pod, options: PodWorkerOptions) {
     this.#declared = pod;
@@ -173,7 +173,7 @@ export class PodWorker {
   }
 
   wake(): void {
-    this.#nudge.abort();
+    this.#wakeup.wake();
   }
 
   /** Wakes the worker if files of the pod's volumes have been removed. */
@@ -211,7 +211,7 @@ export class PodWorker {
     const retry = createBackoff({ initialMs: 200, maxMs: 30_000 }, systemRandomness);
     try {
       while (!signal.aborted) {
-        this.#nudge = new AbortController();
+        const woken = this.#wakeup.arm();
         let delayMs: number;
         try {
           const next = await this.#step();
@@ -223,9 +223,9 @@ export class PodWorker {
           delayMs = retry.nextMs();
           logger.warn('pod sync failed', { ...this.identity, reason: errorMessageOf(error) });
         }
-        await sleep(clock, delayMs, signal, this.#nudge.signal);
+        await sleep(clock, delayMs, signal, woken);
         // Yield to the event loop, so that a busy pod does not block the workers of other pods.
-        await yieldTurn();
+        await new Promise<void>(atTurnEnd);
       }
     } finally {
       this.#resolveTerminated();
@@ -262,7 +262,7 @@ export class PodWorker {
         await this.#terminate(state);
         return 0;
       case 'terminated':
-        if (!(await this.#unmountVolumes())) return unmountRetryMs;
+        if (!(await this.#unmountVolumes())) return unmountPauseMs;
         return this.#desired === 'run' ? relistMs : this.#remove();
     }
   }
@@ -396,11 +396,7 @@ export class PodWorker {
     const { clock } = this.#options;
     const signal = AbortSignal.any([ended, this.#stopped.signal]);
     await sleep(clock, quickTerminationMs, signal);
-    while (!signal.aborted) {
-      this.#nudge = new AbortController();
-      this.#report(view);
-      await sleep(clock, relistMs, signal, this.#nudge.signal);
-    }
+    await repeat(() => this.#report(view), { clock, signal, periodMs: relistMs, wakeup: this.#wakeup });
   }
 
   /**

@@ -5,8 +5,7 @@
 import type { PodStatus } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { Resizer } from '../container/resizer.ts';
-import type { HookFailures } from '../docker/hook-failures.ts';
-import type { Pause } from '../docker/pause.ts';
+import type { HookFailures, Pause } from '../docker/hooks.ts';
 import type { NodeClaims } from '../dra/node-claims.ts';
 import type { NodeDescription } from '../node/node-description.ts';
 import { withPodLimits } from '../pod/pod-limits.ts';

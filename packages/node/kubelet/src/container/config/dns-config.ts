@@ -1,7 +1,7 @@
 /** Computes a pod's /etc/resolv.conf from its `dnsPolicy` and `dnsConfig`. */
 import type { Pod } from '@flotilla/api';
 import type { DNSConfig } from '@flotilla/cri';
-import { networkDomains } from '../../docker/names.ts';
+import { networkHooks } from '../../docker/hooks.ts';
 
 export interface NodeDns {
   /** IP addresses of the cluster DNS. If empty, pods inherit the node's resolver settings. */
@@ -25,7 +25,7 @@ export function buildDnsConfig(pod: Pod, { clusterDns, clusterDomain, node }: No
       : usesClusterDns && clusterDns.length > 0
         ? {
             servers: clusterDns,
-            searches: [...networkDomains(pod, clusterDomain), ...domains, ...node().searches],
+            searches: [...networkHooks.searchDomains(pod, clusterDomain), ...domains, ...node().searches],
             options: clusterOptions,
           }
         : node();

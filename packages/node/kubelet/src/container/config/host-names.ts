@@ -5,7 +5,6 @@ import type { Container, HostAlias, Pod, Service } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { Mount } from '@flotilla/cri';
 import { podIdentityOf } from '../../pod/pod-identity.ts';
-import { dockerHostsLines } from '../../docker/names.ts';
 import { networkHooks } from '../../docker/hooks.ts';
 
 const hostsPath = '/etc/hosts';
@@ -114,7 +113,7 @@ function hostsText(file: HostsFile): string {
       ? ['# Kubernetes-managed hosts file (host network).', ...ofHost]
       : ['# Kubernetes-managed hosts file.', ...own];
   const added = hostAliases.length > 0 ? ['', '# Entries added by HostAliases.', ...hostAliases.map(aliasLine)] : [];
-  return `${[...lines, ...added, ...dockerHostsLines(file)].join('\n')}\n`;
+  return `${[...lines, ...added, ...networkHooks.hostsLines(file)].join('\n')}\n`;
 }
 
 function aliasLine({ ip, hostnames = [] }: HostAlias): string {

@@ -20,24 +20,21 @@ import { applyEdits } from '../../devices/container-edits.ts';
 import type { DeviceManager } from '../../devices/device-manager.ts';
 import type { NodeDescription } from '../../node/node-description.ts';
 import { readConfigObject } from '../../pod/config-objects.ts';
-import { isFirst } from '../../docker/image-settings.ts';
 import { podIdentityOf, podLogDirectory, podUidLabel } from '../../pod/pod-identity.ts';
 import { type SandboxView, sandboxView } from '../../pod/pod-view.ts';
 import { terminationMount } from '../../pod/termination-message.ts';
 import { claimUserRange } from '../../pod/user-ranges.ts';
 import { prepareMountPoints } from '../../volume/mounts.ts';
 import type { VolumePaths } from '../../volume/pod-volumes.ts';
-import type { Replicas } from '../../docker/replicas.ts';
+import { type DockerOptionsContext, type Replicas, imageHooks, networkHooks, runHooks } from '../../docker/hooks.ts';
 import { describeUserFiles, mayKeepIds } from '../../volume/user-files.ts';
 import { type ContainerInput, containerConfig, sandboxConfig } from './container-config.ts';
 import type { NodeDns } from './dns-config.ts';
-import { type DockerOptionsContext } from '../../docker/container-options.ts';
 import { containerEnvironment } from './environment.ts';
 import { hostsMount, podNames, type PodNames, sharedHostsMount, updateHostsFile } from './host-names.ts';
 import { withoutSecrets } from '../../pod/secret-references.ts';
 import { checkNonRoot } from './security-context.ts';
 import type { ServiceCache } from './service-variables.ts';
-import { imageHooks, networkHooks, runHooks } from '../../docker/hooks.ts';
 
 export interface RuntimeConfigs {
   /**
@@ -175,7 +172,9 @@ export function createRuntimeConfigs(options: RuntimeConfigsOptions): RuntimeCon
         imageId: image?.id,
         ...(config.log_path !== '' && { logPath: join(request.sandboxConfig.log_directory, config.log_path) }),
       };
-      const keptLayer = isFirst(pod, container) ? await options.replicas.acquire(pod, run, signal) : undefined;
+      const keptLayer = imageHooks.keepsLayer(pod, container)
+        ? await options.replicas.acquire(pod, run, signal)
+        : undefined;
       return {
         ...(await runHooks.withProcessOptions(applyEdits(config, edits), { pod, container, signal }, options)),
         ...(network && { network }),

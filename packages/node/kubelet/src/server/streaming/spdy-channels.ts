@@ -2,7 +2,7 @@
  * Serves exec and attach over SPDY, as older versions of kubectl use it. The client opens one SPDY stream for each of
  * its channels, and names the channel in the `streamtype` header.
  */
-import { sleep, type Clock } from '@flotilla/base';
+import { type Clock, within } from '@flotilla/base';
 import type { SpdySession, SpdyStream } from '@flotilla/wire/spdy';
 import type { CommandChannels, WantedStreams } from './command-channels.ts';
 import { parseSize } from './websocket-channels.ts';
@@ -50,9 +50,7 @@ export async function spdyChannels(
     };
     void acceptAll().then(resolve);
   });
-  const over = new AbortController();
-  await Promise.race([opened, sleep(clock, streamCreationTimeoutMs, over.signal)]);
-  over.abort();
+  await within(opened, { clock, timeoutMs: streamCreationTimeoutMs });
   const error = streams.get('error');
   if (!error || streams.size < names.length) {
     session.close();

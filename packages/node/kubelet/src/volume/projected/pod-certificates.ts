@@ -3,7 +3,15 @@
  * request has a new key, which never leaves the node. A signer may take long, so requests run in the background.
  */
 import { type Pod, type VolumeProjection, nodes, podCertificateRequests, serviceAccounts } from '@flotilla/api';
-import { OperatingError, createBackoff, createTaskGroup, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
+import {
+  type NextRound,
+  OperatingError,
+  createTaskGroup,
+  errorCodeOf,
+  errorMessageOf,
+  poll,
+  repeat,
+} from '@flotilla/base';
 import { podIdentityOf } from '../../pod/pod-identity.ts';
 import type { PodTokensOptions } from './service-account-tokens.ts';
 import { makeStubRequest } from './stub-request.ts';
@@ -48,27 +56,30 @@ export function createPodCertificates(options: PodTokensOptions, changed: () => 
 
   const keepIssued = async (id: string, wanted: Wanted): Promise<void> => {
     const { pod, signal } = wanted;
-    const retry = createBackoff({ initialMs: 1000, maxMs: 300_000 }, randomness);
-    while (!signal.aborted) {
-      try {
-        const { refreshAtMs, ...credential } = await requestCredential(options, wanted);
-        states.set(id, credential);
-        changed();
-        retry.reset();
-        const useMs = Math.max(minUseMs, refreshAtMs - clock.wallMs());
-        const dueMs = clock.wallMs() + useMs + randomness.next() * Math.min(maxJitterMs, useMs / 10);
-        while (!signal.aborted && clock.wallMs() < dueMs)
-          await sleep(clock, Math.min(clockCheckMs, dueMs - clock.wallMs()), signal);
-      } catch (error) {
-        if (signal.aborted) return;
-        const reason = errorMessageOf(error);
-        if (typeof states.get(id) === 'string') states.set(id, reason);
-        logger.warn('failed to obtain a pod certificate', { ...podIdentityOf(pod), reason });
-        // As in Kubernetes, a signer's refusal is final.
-        if (errorCodeOf(error) === 'CERTIFICATE_DENIED') return;
-        await sleep(clock, retry.nextMs(), signal);
+    const warning = { logger, message: 'failed to obtain a pod certificate', fields: { ...podIdentityOf(pod) } };
+    let dueMs = -Infinity;
+    const round = async (): Promise<NextRound> => {
+      if (clock.wallMs() >= dueMs) {
+        try {
+          const { refreshAtMs, ...credential } = await requestCredential(options, wanted);
+          states.set(id, credential);
+          changed();
+          const useMs = Math.max(minUseMs, refreshAtMs - clock.wallMs());
+          dueMs = clock.wallMs() + useMs + randomness.next() * Math.min(maxJitterMs, useMs / 10);
+        } catch (error) {
+          if (signal.aborted) return 'stop';
+          const reason = errorMessageOf(error);
+          if (typeof states.get(id) === 'string') states.set(id, reason);
+          // As in Kubernetes, a signer's refusal is final.
+          if (errorCodeOf(error) !== 'CERTIFICATE_DENIED') throw error;
+          logger.warn(warning.message, { ...warning.fields, reason });
+          return 'stop';
+        }
       }
-    }
+      return { delayMs: Math.min(clockCheckMs, dueMs - clock.wallMs()) };
+    };
+    const backoff = { initialMs: 1000, maxMs: 300_000 };
+    await repeat(round, { clock, signal, randomness, periodMs: clockCheckMs, backoff, warning });
   };
 
   return {
@@ -117,18 +128,18 @@ async function requestCredential(options: PodTokensOptions, wanted: Wanted) {
   const { projection, signal } = wanted;
   const { key, request } = await makeStubRequest(projection.keyType ?? '');
   const { metadata } = await createRequest(options, wanted, request);
-  const pauses = createBackoff({ initialMs: 200, maxMs: 15_000 }, randomness);
-  for (;;) {
-    await sleep(clock, pauses.nextMs(), signal);
-    signal.throwIfAborted();
-    const { status } = await client.resource(podCertificateRequests).get(metadata, { signal });
-    const verdict = status?.conditions?.find(({ type }) => ['Issued', 'Denied', 'Failed'].includes(type));
-    if (!verdict) continue;
-    if (verdict.type !== 'Issued') {
-      const message = `PodCertificateRequest ${metadata.name} is ${verdict.type} (${verdict.reason}: ${verdict.message})`;
-      throw new OperatingError('CERTIFICATE_DENIED', message);
-    }
-    const chain = pemCertificates(status?.certificateChain ?? '').join('');
-    return { key, chain, refreshAtMs: Date.parse(status?.beginRefreshAt ?? '') || 0 };
-  }
+  return await poll(
+    async () => {
+      const { status } = await client.resource(podCertificateRequests).get(metadata, { signal });
+      const verdict = status?.conditions?.find(({ type }) => ['Issued', 'Denied', 'Failed'].includes(type));
+      if (!verdict) return undefined;
+      if (verdict.type !== 'Issued') {
+        const message = `PodCertificateRequest ${metadata.name} is ${verdict.type} (${verdict.reason}: ${verdict.message})`;
+        throw new OperatingError('CERTIFICATE_DENIED', message);
+      }
+      const chain = pemCertificates(status?.certificateChain ?? '').join('');
+      return { key, chain, refreshAtMs: Date.parse(status?.beginRefreshAt ?? '') || 0 };
+    },
+    { clock, signal, randomness, interval: { initialMs: 200, maxMs: 15_000 } },
+  );
 }

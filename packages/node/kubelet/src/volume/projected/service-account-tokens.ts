@@ -44,7 +44,7 @@ const jitterMaxMs = 10_000;
 /**
  * The delay before a failed token renewal is retried. The old token is used in the meantime, as long as it is valid.
  */
-const retryMs = 30_000;
+const renewalDeferralMs = 30_000;
 const defaultSeconds = 3600;
 
 export function createPodTokens(options: PodTokensOptions): PodTokens {
@@ -70,7 +70,7 @@ export function createPodTokens(options: PodTokensOptions): PodTokens {
           });
         }
         logger.warn('failed to renew a ServiceAccount token', { ...podIdentityOf(pod), reason: errorMessageOf(error) });
-        tokens.set(key, { ...known, issuedAtMs: nowMs, renewAtMs: nowMs + retryMs });
+        tokens.set(key, { ...known, issuedAtMs: nowMs, renewAtMs: nowMs + renewalDeferralMs });
         return known;
       }
     },
