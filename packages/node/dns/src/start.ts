@@ -5,7 +5,7 @@
  * unreachable, the DNS server continues to answer from the last known state.
  */
 import type { ApiClient } from '@flotilla/api-client';
-import { type Clock, type Logger, type Running, createTaskGroup, sleep, systemClock } from '@flotilla/base';
+import { type Clock, type Logger, type Running, createTaskGroup, systemClock, within } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
 import { followCluster } from './cluster/records.ts';
 import { createZone } from './cluster/zone.ts';
@@ -49,7 +49,7 @@ export async function startDns(options: DnsOptions): Promise<Dns> {
   );
   const responder = metrics ? withMetrics(plain, { metrics, port, clock }) : plain;
   // While its port is closed, the Service proxy sends queries to other DNS servers, which is better than SERVFAIL.
-  await Promise.race([records.synced, sleep(clock, syncWaitMs, group.signal)]);
+  await within(records.synced, { clock, timeoutMs: syncWaitMs, signal: group.signal });
   const listeners = await listen({ address, port, responder, logger }).catch(async (error: unknown) => {
     await group.close();
     throw error;

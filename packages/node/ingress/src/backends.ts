@@ -80,16 +80,16 @@ export function createBackends(options: BackendOptions): Backends {
     informer.onChange({ added: forget, updated: forget, deleted: forget });
   suspects?.onChange(forget);
 
-  const turns = new WeakMap<Backend, number>();
+  const rotations = new WeakMap<Backend, number>();
   return {
     informers: [...Object.values(caches), ...Object.values(checks.informers)],
     services: caches.services,
     secrets: caches.secrets,
     targetsOf(backend) {
-      const [targets, turn] = [resolved.get(backend) ?? resolve(backend), turns.get(backend) ?? 0];
+      const [targets, rotation] = [resolved.get(backend) ?? resolve(backend), rotations.get(backend) ?? 0];
       resolved.set(backend, targets);
-      turns.set(backend, turn + 1);
-      return rotated(targets.preferred, turn).concat(rotated(targets.suspected, turn));
+      rotations.set(backend, rotation + 1);
+      return rotated(targets.preferred, rotation).concat(rotated(targets.suspected, rotation));
     },
   };
 }
@@ -107,7 +107,7 @@ function createBackendInformers(client: ApiClient, common: { readonly clock: Clo
   };
 }
 
-function rotated<T>(items: readonly T[], turn: number): readonly T[] {
-  const start = items.length === 0 ? 0 : turn % items.length;
+function rotated<T>(items: readonly T[], rotation: number): readonly T[] {
+  const start = items.length === 0 ? 0 : rotation % items.length;
   return items.slice(start).concat(items.slice(0, start));
 }

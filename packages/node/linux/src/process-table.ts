@@ -35,7 +35,7 @@ export function identifyProcess(pid: number): ProcessIdentity | undefined {
 
 /**
  * Like {@link identifyProcess}, but also identifies a zombie. It therefore always works for a child that was spawned in
- * the same turn of the event loop, even if the child has already exited.
+ * the same iteration of the event loop, even if the child has already exited.
  */
 export function identifyChild(pid: number): ProcessIdentity {
   const stat = onLinux ? readStat(pid) : readPortableStat(pid);

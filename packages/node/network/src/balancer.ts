@@ -36,7 +36,7 @@ export interface Balancer {
 /** How long a client waits while no server accepts any connection, before its connection is closed. */
 const holdTimeoutMs = 5000;
 /** While clients are waiting, the balancer pings one more server at this interval. */
-const retryMs = 25;
+const pingIntervalMs = 25;
 
 /**
  * Starts the load balancer.
@@ -47,7 +47,7 @@ export async function startBalancer(options: BalancerOptions): Promise<Balancer>
   /** The queue of waiting clients, oldest first, each with the monotonic time at which it was queued. */
   const waiting = new Map<Socket, number>();
   const asked = new Set<Acceptor>();
-  let turn = 0;
+  let rotation = 0;
   let lastTakenMs = -Infinity;
   let retry: Timer | undefined;
 
@@ -61,7 +61,7 @@ export async function startBalancer(options: BalancerOptions): Promise<Balancer>
   function hold(client: Socket): void {
     if (!server.listening || client.destroyed) return void client.destroy();
     waiting.set(client, clock.monotonicMs());
-    retry ??= clock.every(retryMs, () => {
+    retry ??= clock.every(pingIntervalMs, () => {
       for (const [oldest, sinceMs] of waiting) {
         if (clock.monotonicMs() - Math.max(sinceMs, lastTakenMs) < holdTimeoutMs) break;
         oldest.destroy();
@@ -78,7 +78,7 @@ export async function startBalancer(options: BalancerOptions): Promise<Balancer>
    */
   function askNext(): void {
     const free = backends().filter((backend) => !asked.has(backend));
-    const backend = free[turn++ % free.length];
+    const backend = free[rotation++ % free.length];
     if (!backend) return;
     asked.add(backend);
     void feed(backend).finally(() => asked.delete(backend));

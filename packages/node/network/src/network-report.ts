@@ -4,7 +4,7 @@
  */
 import { nodes } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { type Clock, type Logger, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, type NextRound, createTaskGroup, errorMessageOf, repeat } from '@flotilla/base';
 
 interface NetworkReportOptions {
   readonly client: ApiClient;
@@ -24,7 +24,7 @@ interface NetworkReport {
   readonly close: () => Promise<void>;
 }
 
-const retryMs = 1_000;
+const writePauseMs = 1_000;
 
 /**
  * Starts a reporter that publishes a node's network problem in an annotation on its Node object. The annotation holds
@@ -46,17 +46,20 @@ export function startNetworkReport(options: NetworkReportOptions): NetworkReport
   const publish = async (signal: AbortSignal): Promise<void> => {
     isPublishing = true;
     let hasWarned = false;
-    while (!signal.aborted) {
+    const round = async (): Promise<NextRound> => {
       const problem = wanted;
       const reason = await write(problem, signal).then(() => undefined, errorMessageOf);
-      if (reason === undefined && problem === wanted) break;
+      if (reason === undefined && problem === wanted) {
+        isPublishing = false;
+        return 'stop';
+      }
       if (reason !== undefined && problem !== undefined && !hasWarned) {
         logger.warn('failed to note a problem on the Node', { problem, reason });
         hasWarned = true;
       }
-      await sleep(clock, retryMs, signal);
-    }
-    isPublishing = false;
+      return undefined;
+    };
+    await repeat(round, { clock, signal, periodMs: writePauseMs });
   };
 
   group.run('network report', publish);

@@ -15,10 +15,10 @@ import {
   type Dial,
   type Logger,
   type Suspects,
-  errorCodeOf,
   createTaskGroup,
   dialTcp,
-  sleep,
+  errorCodeOf,
+  repeat,
   untilSharedMoment,
 } from '@flotilla/base';
 
@@ -93,13 +93,16 @@ export function watchPeers({
     },
   });
   informer.start(group);
-  group.run('node probes', async (signal) => {
-    while (!signal.aborted) {
-      const all = informer.list();
-      if (all.length > 1) for (const node of all) void probe(node);
-      await sleep(clock, untilSharedMoment(clock, periodMs), signal);
-    }
-  });
+  group.run('node probes', (signal) =>
+    repeat(
+      () => {
+        const all = informer.list();
+        if (all.length > 1) for (const node of all) void probe(node);
+        return { delayMs: untilSharedMoment(clock, periodMs) };
+      },
+      { clock, signal, periodMs },
+    ),
+  );
   return {
     current: () => suspects,
     onChange: (listener) => void listeners.add(listener),

@@ -12,11 +12,12 @@ import {
   type Clock,
   type DialTarget,
   type NetworkAccess,
+  type NextRound,
   errorCodeOf,
   errorMessageOf,
   isForbiddenTarget,
   ownNetwork,
-  sleep,
+  repeat,
   unlessAborted,
 } from '@flotilla/base';
 import { createSocketFactory } from '@flotilla/linux';
@@ -140,12 +141,18 @@ async function persist(
   { clock, signal }: ProbeOptions,
 ): Promise<readonly ProbeFailure[]> {
   const endMs = clock.monotonicMs() + giveUpAfter.ms;
-  for (let count = 1; ; count++) {
-    const reason = await attempt();
-    const isLast = signal.aborted || (count >= giveUpAfter.attempts && clock.monotonicMs() > endMs);
-    if (reason === undefined || isLast) return toFailures(target, reason);
-    await sleep(clock, pauseMs, signal);
+  let count = 0;
+  let reason = await attempt();
+  const isOver = (): boolean =>
+    reason === undefined || (++count >= giveUpAfter.attempts && clock.monotonicMs() > endMs);
+  if (!isOver()) {
+    const round = async (): Promise<NextRound> => {
+      reason = await attempt();
+      return isOver() ? 'stop' : undefined;
+    };
+    await repeat(round, { clock, signal, periodMs: pauseMs, initialDelayMs: pauseMs });
   }
+  return toFailures(target, reason);
 }
 
 /** Resolves an external name that no cache can hold: as the node, as a pod, and as a pod that bypasses the cluster's DNS. */

@@ -5,7 +5,17 @@
 import { existsSync } from 'node:fs';
 import { type Node, type Pod, isTerminating, nodes } from '@flotilla/api';
 import { type ApiClient, createInformer } from '@flotilla/api-client';
-import { type Clock, type Logger, type TaskGroup, errorMessageOf, sleep, untilSharedMoment } from '@flotilla/base';
+import {
+  type Clock,
+  type Logger,
+  type NextRound,
+  type TaskGroup,
+  Wakeup,
+  errorMessageOf,
+  repeat,
+  sleep,
+  untilSharedMoment,
+} from '@flotilla/base';
 import { type CleanupHook, createTableKeeper, registerCleanupHook } from '@flotilla/linux';
 import { hasLegacyIptables } from './machine/machine-firewall.ts';
 import { probeNamespace } from './machine/kernel-network.ts';
@@ -68,14 +78,15 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
   const informer = createInformer(client, nodes, { transform: placeOnly, clock, logger });
   const problems = createProblemReport(options);
   let cleanup: CleanupHook | undefined;
-  let nudge = new AbortController();
+  const wakeup = new Wakeup();
+  const firstWake = wakeup.arm();
   /** The monotonic time at which the next pass is due. */
   let passDueMs = 0;
 
   const requestPass = (): void => void (passDueMs = 0);
   const requestPassNow = (): void => {
     requestPass();
-    nudge.abort();
+    wakeup.wake();
   };
   const keeper = createTableKeeper({
     onProblem: problems.setTablesProblem,
@@ -108,27 +119,29 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
     if (setsRoutes) problems.setNotReady(network.isConnected() ? undefined : failure);
   };
   const keep = async (signal: AbortSignal): Promise<void> => {
-    signal.addEventListener('abort', () => nudge.abort());
-    while (!signal.aborted) {
-      await sleep(clock, untilSharedMoment(clock, checkMs), nudge.signal);
-      if (signal.aborted) return;
-      nudge = new AbortController();
+    // Unlike the initial delay of `repeat`, this pause also ends for a wake that came before it.
+    await sleep(clock, untilSharedMoment(clock, checkMs), signal, firstWake);
+    const round = async (): Promise<NextRound> => {
       await check();
-    }
+      return { delayMs: untilSharedMoment(clock, checkMs) };
+    };
+    await repeat(round, { clock, signal, periodMs: checkMs, wakeup });
   };
   /**
    * Requests a reconciliation pass on each kernel notification, and restarts `ip monitor` if it exits. While the
    * monitor is not running, every periodic check is a full pass.
    */
   const followKernel = async (signal: AbortSignal): Promise<void> => {
-    while (!signal.aborted) {
+    let isRestart = false;
+    const round = async (): Promise<void> => {
+      if (isRestart) requestPass();
+      isRestart = true;
       await followLinkChanges(requestPass, signal).catch((error: unknown) => {
         logger.warn('failed to watch the links and routes', { reason: errorMessageOf(error) });
       });
       requestPass();
-      await sleep(clock, checkMs, signal);
-      requestPass();
-    }
+    };
+    await repeat(round, { clock, signal, periodMs: checkMs });
   };
 
   return {

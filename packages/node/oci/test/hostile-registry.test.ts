@@ -116,7 +116,11 @@ t.test(
     });
     let waitedMs = 0;
     const hurry = (ms: number): number => (ms === 100 ? ((waitedMs += ms), 0) : ms);
-    const hurried: Clock = { ...systemClock, after: (ms, ...rest) => systemClock.after(hurry(ms), ...rest) };
+    const hurried: Clock = {
+      ...systemClock,
+      after: (ms, ...rest) => systemClock.after(hurry(ms), ...rest),
+      monotonicMs: () => waitedMs,
+    };
     const pull = openLibrary(t, hurried);
     const giveUp = new AbortController();
     const stalled = pull(stalling, giveUp.signal);

@@ -23,9 +23,11 @@ import { type ApiClient, type Informer, createInformer } from '@flotilla/api-cli
 import {
   type Clock,
   type Logger,
+  type NextRound,
   type TaskGroup,
   errorMessageOf,
   isInRanges,
+  repeat,
   sleep,
   untilSharedMoment,
 } from '@flotilla/base';
@@ -148,12 +150,15 @@ export function followFurtherAddresses(group: TaskGroup, options: FollowerOption
   informer.start(group);
 
   const synced = new AbortController();
-  group.run('further addresses', async (signal) => {
-    while (!signal.aborted) {
-      await sleep(clock, untilSharedMoment(clock, checkEveryMs), signal);
-      update();
-    }
-  });
+  group.run('further addresses', (signal) =>
+    repeat(
+      () => {
+        update();
+        return { delayMs: untilSharedMoment(clock, checkEveryMs) };
+      },
+      { clock, signal, periodMs: checkEveryMs, initialDelayMs: untilSharedMoment(clock, checkEveryMs) },
+    ),
+  );
   group.run('public addresses', async (signal) => {
     await informer.waitForSync(signal).finally(() => synced.abort());
     await keepAnnotation(() => choice.published, options, signal);
@@ -183,17 +188,16 @@ async function keepAnnotation(
   { nodeClient, ownNode, clock, logger }: FollowerOptions,
   signal: AbortSignal,
 ): Promise<void> {
-  let failure: string | undefined;
-  for (; !signal.aborted; await sleep(clock, untilSharedMoment(clock, checkEveryMs), signal)) {
+  const warning = { logger, message: 'failed to record the public addresses on the Node' };
+  const round = async (): Promise<NextRound> => {
     const [node, wanted] = [ownNode.list()[0], published().join()];
-    if (!node || (node.metadata.annotations?.[publicAddressesAnnotation] ?? '') === wanted) continue;
-    const body = { metadata: { annotations: { [publicAddressesAnnotation]: wanted === '' ? null : wanted } } };
-    const reason = await nodeClient
-      .resource(nodes)
-      .patch({ name: node.metadata.name }, { type: 'application/merge-patch+json', body }, { signal })
-      .then(() => undefined, errorMessageOf);
-    if (reason !== undefined && reason !== failure && !signal.aborted)
-      logger.warn('failed to record the public addresses on the Node', { reason });
-    failure = reason;
-  }
+    if (node && (node.metadata.annotations?.[publicAddressesAnnotation] ?? '') !== wanted) {
+      const body = { metadata: { annotations: { [publicAddressesAnnotation]: wanted === '' ? null : wanted } } };
+      await nodeClient
+        .resource(nodes)
+        .patch({ name: node.metadata.name }, { type: 'application/merge-patch+json', body }, { signal });
+    }
+    return { delayMs: untilSharedMoment(clock, checkEveryMs) };
+  };
+  await repeat(round, { clock, signal, periodMs: checkEveryMs, warning });
 }

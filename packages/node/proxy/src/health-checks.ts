@@ -53,7 +53,7 @@ export interface HealthServers {
 }
 
 /** Delay before a health check server tries to listen again, for example after another program held its port. */
-const retryMs = 1_000;
+const listenDelayMs = 1_000;
 
 export function createHealthServers(
   addresses: readonly string[],
@@ -80,7 +80,7 @@ export function createHealthServers(
       server.once('error', (error) =>
         logger.warn('failed to serve health checks', { port: check.port, reason: errorMessageOf(error) }),
       );
-      server.on('error', () => clock.after(retryMs, listen, { unref: true }));
+      server.on('error', () => clock.after(listenDelayMs, listen, { unref: true }));
       listen();
     });
   };

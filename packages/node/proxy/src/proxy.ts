@@ -9,17 +9,18 @@
 import { type EndpointSlice, type Service, endpointSlices, nodes, pods, services } from '@flotilla/api';
 import { type Informer, createEventRecorder, createInformer, type ApiClient } from '@flotilla/api-client';
 import {
-  OperatingError,
-  createTaskGroup,
-  markHandled,
-  errorMessageOf,
-  ownNetwork,
-  systemClock,
   type Clock,
-  type NetworkAccess,
   type Logger,
+  type NetworkAccess,
   type Running,
   type Suspects,
+  OperatingError,
+  atTurnEnd,
+  createTaskGroup,
+  errorMessageOf,
+  markHandled,
+  ownNetwork,
+  systemClock,
 } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
 import { createTableKeeper } from '@flotilla/linux';
@@ -118,7 +119,7 @@ export interface Proxy extends Running {
 }
 
 /** Delay before a failed dataplane update is retried. */
-const retryMs = 1_000;
+const failedUpdateDelayMs = 1_000;
 const zoneLabel = 'topology.kubernetes.io/zone';
 
 /**
@@ -247,7 +248,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     } catch (error) {
       status = { ...status, hasSyncFailed: true };
       logger.warn('failed to sync Services', { reason: errorMessageOf(error) });
-      clock.after(retryMs, schedule, { unref: true });
+      clock.after(failedUpdateDelayMs, schedule, { unref: true });
     }
   };
   const converge = async (): Promise<void> => {
@@ -260,7 +261,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   const schedule = (): void => {
     if (scheduled || !all.every((informer) => informer.hasSynced())) return;
     scheduled = true;
-    setImmediate(() => void converge());
+    atTurnEnd(() => void converge());
   };
   for (const informer of all) {
     informer.onChange({ added: schedule, updated: schedule, deleted: schedule });

@@ -199,14 +199,14 @@ function recursionOf({ flags = 0 }: DecodedPacket): number {
   return flags & dnsPacket.RECURSION_DESIRED;
 }
 
-let turn = 0;
+let rotation = 0;
 
 /**
  * Rotates the answers by a different offset on each call, to spread the load, because many clients use only the first
  * address.
  */
 function turned(answers: readonly Answer[]): readonly Answer[] {
-  const start = turn++ % answers.length;
+  const start = rotation++ % answers.length;
   return [...answers.slice(start), ...answers.slice(0, start)];
 }
 

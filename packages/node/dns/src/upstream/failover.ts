@@ -3,7 +3,7 @@
  * responded for a while, but a late response is still accepted. A server that is down keeps its position in the order,
  * because it may resolve names that the other servers do not. Only the first query waits long for such a server.
  */
-import { type Clock, type Logger, sleep } from '@flotilla/base';
+import { type Clock, type Logger, within } from '@flotilla/base';
 import type { Protocol } from '../protocol/transports.ts';
 import { parseNameServer } from './name-server.ts';
 import { askServer } from './upstream.ts';
@@ -52,8 +52,12 @@ export function createFailover({ serverPort: port = 53, clock, logger }: Failove
       });
       attempts.push(attempt);
       const wasSilent = (silent.get(host) ?? 0) > clock.monotonicMs();
-      const waited = sleep(clock, wasSilent ? nextServerAfterSilenceMs : nextServerMs, signal);
-      const isSilent = await Promise.race([attempt.then(() => false), waited.then(() => !signal.aborted)]);
+      const limit = { clock, signal, timeoutMs: wasSilent ? nextServerAfterSilenceMs : nextServerMs };
+      const isSilent =
+        !(await within(
+          attempt.then(() => true),
+          limit,
+        )) && !signal.aborted;
       if (!isSilent || wasSilent) continue;
       silent.set(host, clock.monotonicMs() + silenceMemoryMs);
       logger.debug('upstream name server did not respond', { server: host });

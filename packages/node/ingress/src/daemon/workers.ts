@@ -38,16 +38,15 @@ const stopGraceMs = 1_000;
 export function createIngressWorkers(options: IngressWorkerOptions): IngressWorkers {
   const { maxWorkers, startWorker, cpuMs, onBusy, clock, logger } = options;
   const workers: { readonly process: ReturnType<typeof startWorker>; unconfirmed: number }[] = [];
-  let turn = 0;
+  let connections = 0;
   let timer: Timer | undefined;
 
   const watchLoad = (): void => {
-    const before = { cpuMs: cpuMs(), atMs: clock.monotonicMs(), turn };
+    const before = { cpuMs: cpuMs(), atMs: clock.monotonicMs(), connections };
     const check = (): void => {
       const share = (cpuMs() - before.cpuMs) / (clock.monotonicMs() - before.atMs);
-      // Ignore high CPU usage before the first connection (`turn` counts connections), because it comes from the
-      // process's startup.
-      if (share > busyShare && before.turn > 0) {
+      // Ignore high CPU usage before the first connection, because it comes from the process's startup.
+      if (share > busyShare && before.connections > 0) {
         onBusy();
         if (workers.length < maxWorkers && workers.every(({ process }) => process.acceptor)) addWorker();
       }
@@ -70,7 +69,7 @@ export function createIngressWorkers(options: IngressWorkerOptions): IngressWork
     async handOver(socket, scheme) {
       // Distribute connections round-robin. The extra index after the last worker means that this process serves the
       // connection itself.
-      const worker = workers[turn++ % (workers.length + 1)];
+      const worker = workers[connections++ % (workers.length + 1)];
       const acceptor = worker?.process.acceptor;
       if (!worker || !acceptor || worker.unconfirmed >= maxUnconfirmed) return false;
       worker.unconfirmed++;

@@ -1,7 +1,7 @@
 /**
  * Sends one request to a pod over HTTP/1.1, and relays the response to the client.
  *
- * Requests and small responses are written at the end of the event loop's turn. Each write may give the core to the
+ * Requests and small responses are written at the end of the event loop's iteration. Each write may give the core to the
  * process that it wakes, which costs less if the writes come together.
  */
 import { type ServerResponse, validateHeaderName, validateHeaderValue } from 'node:http';

@@ -10,10 +10,11 @@ import {
   type Backoff,
   type Clock,
   type Logger,
+  type NextRound,
   createBackoff,
   createTaskGroup,
   errorMessageOf,
-  sleep,
+  repeat,
   systemRandomness,
   untilSharedMoment,
 } from '@flotilla/base';
@@ -123,7 +124,7 @@ export function createTableKeeper(options: TableKeeperOptions): TableKeeper {
       noteLoss();
       attempted();
     };
-    while (!signal.aborted) {
+    const round = async (): Promise<void> => {
       await followTableChanges({ ready, changed }, signal).catch((error: unknown) => {
         const reason = errorMessageOf(error);
         if (!problems.has(watchSubject)) logger.warn('failed to watch nftables for lost rules', { reason });
@@ -133,15 +134,16 @@ export function createTableKeeper(options: TableKeeperOptions): TableKeeper {
         );
       });
       attempted();
-      await sleep(clock, restartMs, signal);
-    }
+    };
+    await repeat(round, { clock, signal, periodMs: restartMs });
   };
   const listPeriodically = async (signal: AbortSignal): Promise<void> => {
-    for (;;) {
-      await sleep(clock, untilSharedMoment(clock, listingPeriodMs), signal);
-      if (signal.aborted) return;
+    const round = async (): Promise<NextRound> => {
       for (const entry of await findMissing([...entries.values()], logger)) noteDamage(entry, 'it was missing');
-    }
+      return { delayMs: untilSharedMoment(clock, listingPeriodMs) };
+    };
+    const initialDelayMs = untilSharedMoment(clock, listingPeriodMs);
+    await repeat(round, { clock, signal, periodMs: listingPeriodMs, initialDelayMs });
   };
   let started: Promise<void> | undefined;
   const start = (): Promise<void> =>
@@ -208,8 +210,9 @@ async function repair(entry: Entry, { clock, logger }: TableKeeperOptions, signa
   if (clock.monotonicMs() - entry.repairedMs > calmMs) pauses.reset();
   let lastFailure: string | undefined;
   entry.isRepairing = true;
-  while (entry.damage !== undefined && entry.isKept && !signal.aborted) {
+  const round = async (): Promise<NextRound> => {
     const cause = entry.damage;
+    if (cause === undefined || !entry.isKept) return 'stop';
     entry.damage = undefined;
     const failure = await entry.rewrite().then(() => undefined, errorMessageOf);
     if (failure === undefined) logger.warn('repaired an nftables table', { table, cause });
@@ -218,8 +221,10 @@ async function repair(entry: Entry, { clock, logger }: TableKeeperOptions, signa
       logger.error('failed to repair an nftables table', { table, cause, reason: failure });
     }
     lastFailure = failure;
-    await sleep(clock, pauses.nextMs(), signal);
-  }
+    // The pauses also grow after successful repairs, because another program may keep deleting the table.
+    return { delayMs: pauses.nextMs() };
+  };
+  await repeat(round, { clock, signal, periodMs: calmMs });
   entry.isRepairing = false;
   entry.repairedMs = clock.monotonicMs();
 }

@@ -5,13 +5,14 @@
  */
 import {
   type IpFamily,
+  type NextRound,
   OperatingError,
   createBackoff,
   createTaskGroup,
   endAfter,
-  ipFamilyOf,
   errorMessageOf,
-  sleep,
+  ipFamilyOf,
+  repeat,
   systemRandomness,
 } from '@flotilla/base';
 import { startBuiltInProxy } from './built-in-proxy.ts';
@@ -104,12 +105,16 @@ async function keepRunning(
     return reason;
   };
   let reason = await serve(first);
-  while (!signal.aborted) {
+  if (signal.aborted) return;
+  const announceRestart = (): number => {
     logger.warn('egress stopped; restarting it', { reason });
-    await sleep(clock, backoff.nextMs(), signal);
-    if (signal.aborted) return;
+    return backoff.nextMs();
+  };
+  const round = async (): Promise<NextRound> => {
     const startedMs = clock.monotonicMs();
     reason = await provider(context).then(serve, errorMessageOf);
     if (clock.monotonicMs() - startedMs > 10_000) backoff.reset();
-  }
+    return signal.aborted ? 'stop' : { delayMs: announceRestart() };
+  };
+  await repeat(round, { clock, signal, periodMs: 0, initialDelayMs: announceRestart() });
 }

@@ -10,7 +10,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { assert, endAfter, sleep, systemClock, timeoutSignal, findTemporaryDirectory } from '@flotilla/base';
+import { assert, endAfter, findTemporaryDirectory, poll, systemClock, timeoutSignal } from '@flotilla/base';
 import { readScript } from '@flotilla/base/child-process';
 import { isInstalled, registerCleanupHook, removeTreeScript } from '@flotilla/linux';
 import { type ProviderChild, startChild } from './child.ts';
@@ -81,7 +81,10 @@ export const startPasta: Provider = async (context) => {
       `--netns=${networkOnStdin}`,
     ]);
     const isReady = (): boolean => existsSync(pidFile) && readFileSync(pidFile).length > 0;
-    while (!isReady()) await helper.unlessEnded(sleep(systemClock, 5));
+    const over = new AbortController();
+    await helper
+      .unlessEnded(poll(isReady, { clock: systemClock, interval: 5, signal: over.signal }))
+      .finally(() => over.abort());
     await checkForwards(context.gateway).catch((error: unknown) => endAfter(error, [() => helper.close()]));
     return helper;
   } finally {

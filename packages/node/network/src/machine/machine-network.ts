@@ -5,7 +5,7 @@
  * is logged as a repair.
  */
 import { type Node, internalAddressOf } from '@flotilla/api';
-import { type Logger, endAll, ipFamilyOf } from '@flotilla/base';
+import { type Logger, createLock, endAll, ipFamilyOf } from '@flotilla/base';
 import { type TableKeeper, runNft, tableReplacement } from '@flotilla/linux';
 import { admissionTable } from './admission-rules.ts';
 import { createMachineFirewall } from './machine-firewall.ts';
@@ -188,18 +188,14 @@ const loggedMax = 20;
 function keptTable(table: string, keeper: TableKeeper): (content: string) => Promise<void> {
   let wanted = '';
   let written: string | undefined;
-  let queue: Promise<unknown> = Promise.resolve();
+  const withLock = createLock();
   const replace = async (): Promise<void> => {
     const content = wanted;
     written = undefined;
     await runNft(tableReplacement(table, content));
     written = content;
   };
-  const rewrite = (): Promise<void> => {
-    const writing = queue.then(() => kept.write(replace));
-    queue = Promise.allSettled([writing]);
-    return writing;
-  };
+  const rewrite = (): Promise<void> => withLock(() => kept.write(replace));
   const kept = keeper.add(table, { rewrite });
   return async (content) => {
     wanted = content;

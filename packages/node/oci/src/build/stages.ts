@@ -2,8 +2,7 @@
  * Executes the stages of a Dockerfile. A stage is built only when the target or another stage needs it, so unused
  * stages are skipped.
  */
-import { setImmediate } from 'node:timers/promises';
-import { OperatingError, assert, errorMessageOf } from '@flotilla/base';
+import { OperatingError, assert, atTurnEnd, errorMessageOf } from '@flotilla/base';
 import { formatPlatform } from '../format/manifest.ts';
 import { type Dockerfile, type Instruction, type StageSource, failureAt } from './dockerfile/parser.ts';
 import { expandWord, instructionError } from './dockerfile/words.ts';
@@ -29,7 +28,7 @@ const layerInstructions: Readonly<Record<string, (scope: Scope) => Promise<Layer
   WORKDIR: planWorkdir,
 };
 
-const inputsPerTurn = 64;
+const inputsPerCheckpoint = 64;
 
 /**
  * Builds the target stage and all stages that it depends on.
@@ -123,7 +122,7 @@ async function findOrMake(
   const { cache, clock, signal } = options;
   const progress = options.beginStep(title);
   const inputs = [];
-  for (const input of step.inputs) if (inputs.push(input) % inputsPerTurn === 0) await checkpoint(signal);
+  for (const input of step.inputs) if (inputs.push(input) % inputsPerCheckpoint === 0) await checkpoint(signal);
   const key = hashCacheKey([stage.layers.map(({ digest }) => digest), hashCacheKey(inputs)]);
   const known = options.noCache ? undefined : await cache.find(key);
   if (known) {
@@ -148,7 +147,7 @@ async function findOrMake(
  * variables are synchronous, so a signal handler could not run without this pause.
  */
 async function checkpoint(signal: AbortSignal): Promise<void> {
-  await setImmediate();
+  await new Promise<void>(atTurnEnd);
   signal.throwIfAborted();
 }
 

@@ -7,7 +7,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createReadStream, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type Clock, behindPromises, countSpentBytes, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, behindPromises, countSpentBytes, errorCodeOf, errorMessageOf, poll } from '@flotilla/base';
 import { runProgram, spawn } from '@flotilla/base/child-process';
 import {
   type KeptId,
@@ -88,7 +88,7 @@ export function createUnpacker({ store, users, keptIds, recordsOwners = false, c
       checks.delete(path);
       throw error;
     });
-    while (!existsSync(path) && isBeingMade(path)) await sleep(clock, draftPollMs);
+    await poll(() => existsSync(path) || !isBeingMade(path), { clock, interval: draftPollMs });
     if (existsSync(path)) return;
     const digest = image.manifest.layers[index]?.digest ?? '';
     const blob = store.blobPath(digest);

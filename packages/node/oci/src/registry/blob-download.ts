@@ -4,7 +4,7 @@
  */
 import { createHash, type Hash } from 'node:crypto';
 import { closeSync, createReadStream, openSync, rmSync, statSync, writeSync } from 'node:fs';
-import { OperatingError, countSpentBytes, errorCodeOf, errorMessageOf, sleep, type Clock } from '@flotilla/base';
+import { type Clock, OperatingError, countSpentBytes, errorCodeOf, errorMessageOf, poll, retry } from '@flotilla/base';
 import { draftPath, draftPollMs, isBeingMade, releaseDraft, takeOverDraft } from '../store/drafts.ts';
 import { NoSpaceError, checkSpace, spaceGuard } from '../store/free-space.ts';
 import type { ImageStore } from '../store/image-store.ts';
@@ -20,7 +20,7 @@ export interface BlobSource {
 
 /** The maximum number of consecutive attempts without progress. */
 const maxIdleTries = 3;
-const retryMs = 250;
+const firstResumeDelayMs = 250;
 /**
  * How long a pull waits for a concurrent download of the same blob before it starts its own. The wait is limited
  * because a hostile registry could claim the digest of a popular layer and then send it one byte at a time.
@@ -36,10 +36,8 @@ export async function downloadBlob(store: ImageStore, blob: Descriptor, source: 
   const { signal } = source.request;
   const isStored = async (): Promise<boolean> => (await store.verifiedSizeOf(blob.digest)) === blob.size;
   const isDamaged = store.hasBlob(blob) && !(await isStored());
-  for (let waitedMs = 0; waitedMs < sharedWaitMs && !signal.aborted && isBeingMade(path); waitedMs += draftPollMs) {
-    if (!isDamaged && store.hasBlob(blob)) break;
-    await sleep(source.clock, draftPollMs, signal);
-  }
+  const isSettled = (): boolean => !isBeingMade(path) || (!isDamaged && store.hasBlob(blob));
+  await poll(isSettled, { clock: source.clock, signal, interval: draftPollMs, timeoutMs: sharedWaitMs });
   signal.throwIfAborted();
   if (store.hasBlob(blob) && (await isStored())) return;
   const resumed = takeOverDraft(path);
@@ -82,26 +80,27 @@ interface Progress {
 async function fetchRest(progress: Progress, blob: Descriptor, source: BlobSource): Promise<void> {
   const { registry, request, clock } = source;
   const { signal } = request;
-  for (let idleTries = 0; progress.bytes < blob.size;) {
-    const before = progress.bytes;
-    try {
-      const { stream, offset } = await registry.blob(request, blob, progress.bytes);
-      await append(progress, { stream, offset, size: blob.size });
-    } catch (error) {
-      if (signal.aborted || error instanceof OperatingError) throw error;
-      idleTries = progress.bytes > before ? 0 : idleTries + 1;
-      if (idleTries < maxIdleTries) await sleep(clock, retryMs * 2 ** idleTries, signal);
-      else
-        throw new OperatingError(
-          'IMAGE_PULL_FAILED',
-          `the connection to the registry broke: ${errorMessageOf(error) || errorCodeOf(error)}`,
-          { cause: error },
-        );
-      continue;
+  let idleTries = 0;
+  const fetchAll = async (): Promise<void> => {
+    while (progress.bytes < blob.size) {
+      const before = progress.bytes;
+      try {
+        const { stream, offset } = await registry.blob(request, blob, progress.bytes);
+        await append(progress, { stream, offset, size: blob.size });
+      } catch (error) {
+        if (signal.aborted || error instanceof OperatingError) throw error;
+        idleTries = progress.bytes > before ? 0 : idleTries + 1;
+        if (idleTries < maxIdleTries) throw error;
+        const text = `the connection to the registry broke: ${errorMessageOf(error) || errorCodeOf(error)}`;
+        throw new OperatingError('IMAGE_PULL_FAILED', text, { cause: error });
+      }
+      if (progress.bytes < blob.size) idleTries += 1;
+      if (idleTries >= maxIdleTries)
+        throw new OperatingError('IMAGE_PULL_FAILED', 'the registry sent a truncated layer');
     }
-    if (progress.bytes < blob.size) idleTries += 1;
-    if (idleTries >= maxIdleTries) throw new OperatingError('IMAGE_PULL_FAILED', 'the registry sent a truncated layer');
-  }
+  };
+  const retries = (error: unknown): boolean => !signal.aborted && !(error instanceof OperatingError);
+  await retry(fetchAll, { clock, signal, retries, delayAfter: () => firstResumeDelayMs * 2 ** idleTries });
 }
 
 interface Part {

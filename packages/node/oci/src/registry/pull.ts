@@ -152,13 +152,13 @@ async function downloadWhileUsing(
     stop.abort(error);
     throw error;
   };
-  const inTurn = limitConcurrency(parallelLayers);
+  const limited = limitConcurrency(parallelLayers);
   const downloads = new Map<string, Promise<void>>();
   for (const layer of image.manifest.layers) {
     if (!downloads.has(layer.digest))
       downloads.set(
         layer.digest,
-        inTurn(() => download(layer, either).catch(fail)),
+        limited(() => download(layer, either).catch(fail)),
       );
   }
   const using = use?.(image, { untilDownloaded: async (digest) => downloads.get(digest) }).catch(fail);

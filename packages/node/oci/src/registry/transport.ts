@@ -14,18 +14,19 @@ import {
   type DialOptions,
   type DialTarget,
   type TargetCheck,
+  OperatingError,
   allowedAddresses,
   checkName,
-  errorCodeOf,
+  countInterimResponses,
   dialRemote,
   dialResolved,
-  isOwnAddress,
-  targetRefusal,
   dialTcp,
-  sleep,
+  errorCodeOf,
+  isOwnAddress,
+  retry,
+  targetRefusal,
   timeoutSignal,
   unlessAborted,
-  countInterimResponses,
 } from '@flotilla/base';
 import type { Dispatcher } from 'undici';
 import {
@@ -183,19 +184,20 @@ export function createTransport(options: TransportOptions): Transport {
   };
 
   const sendWithRetries = async (request: Request): Promise<Response> => {
-    for (const delayMs of retryDelaysMs) {
-      let askedMs = 0;
-      try {
-        const response = await sendOnce(request);
-        askedMs = retryAfterMs(response, clock.wallMs()) ?? 0;
-        if (!transientStatuses.includes(response.statusCode) || askedMs > retryAfterMaxMs) return response;
-        await response.body.dump();
-      } catch (error) {
-        if (!transientCodes.includes(errorCodeOf(error) ?? '')) throw error;
-      }
-      await sleep(clock, Math.max(delayMs, askedMs), request.signal);
-    }
-    return sendOnce(request);
+    let delayMs: number | undefined;
+    const attempt = async (number: number): Promise<Response> => {
+      delayMs = retryDelaysMs[number - 1];
+      const response = await sendOnce(request);
+      const askedMs = retryAfterMs(response, clock.wallMs()) ?? 0;
+      if (delayMs === undefined || !transientStatuses.includes(response.statusCode) || askedMs > retryAfterMaxMs)
+        return response;
+      delayMs = Math.max(delayMs, askedMs);
+      await response.body.dump();
+      throw new OperatingError('REGISTRY_BUSY', `the registry responded with status ${response.statusCode}`);
+    };
+    const retries = (error: unknown): boolean =>
+      delayMs !== undefined && ['REGISTRY_BUSY', ...transientCodes].includes(errorCodeOf(error) ?? '');
+    return await retry(attempt, { clock, signal: request.signal, retries, delayAfter: () => delayMs });
   };
 
   return {

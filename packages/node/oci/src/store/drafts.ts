@@ -71,7 +71,7 @@ export function releaseDraft(place: string, draft: string): void {
 
 /**
  * Returns true if a running process is writing a temporary version (a draft) of the path `place`. A waiting caller
- * checks again every `draftPollMs`, and must create its own draft in the same event loop turn as its last check, so
+ * checks again every `draftPollMs`, and must create its own draft in the same event loop iteration as its last check, so
  * that two callers in one process never both start.
  */
 export function isBeingMade(place: string): boolean {

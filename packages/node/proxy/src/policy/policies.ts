@@ -19,11 +19,11 @@ import {
   type IpFamily,
   type Logger,
   type TaskGroup,
+  errorMessageOf,
   ipFamilyOf,
   ipNumber,
   ipText,
-  errorMessageOf,
-  sleep,
+  retry,
 } from '@flotilla/base';
 import type { TableKeeper } from '@flotilla/linux';
 import { type CompiledPolicies, compilePolicies, namespaceSizeMax } from './compile-policies.ts';
@@ -126,22 +126,22 @@ export function keepPolicies(
   const settle = async (): Promise<void> => {
     await Promise.all([begun, checkingSources]);
     await Promise.all(others.map((informer) => informer.waitForSync(group.signal)));
-    while (isStale && !group.signal.aborted) {
-      isStale = false;
-      const knowsPodRanges = ownNode.list().some(({ spec }) => spec.podCIDRs?.[0] !== undefined);
-      const isWritten = await vacated.during(rewrite).then(
-        () => true,
-        async (error: unknown) => {
+    const writeUntilCurrent = async (): Promise<void> => {
+      while (isStale && !group.signal.aborted) {
+        isStale = false;
+        const knowsPodRanges = ownNode.list().some(({ spec }) => spec.podCIDRs?.[0] !== undefined);
+        await vacated.during(rewrite).catch((error: unknown) => {
           isStale = true;
-          logger.warn('NetworkPolicies are not being enforced', { reason: errorMessageOf(error) });
           reportLoaded(`the kernel rejected its rules (${errorMessageOf(error)})`);
-          await sleep(clock, retryMs, group.signal);
-          return false;
-        },
-      );
-      if (isWritten && knowsPodRanges) reportLoaded();
-    }
-    isSettling = false;
+          throw error;
+        });
+        if (knowsPodRanges) reportLoaded();
+      }
+      isSettling = false;
+    };
+    const warning = { logger, message: 'NetworkPolicies are not being enforced' };
+    // Only the abort ends the attempts.
+    await retry(writeUntilCurrent, { clock, signal: group.signal, backoff: 5_000, warning }).catch(() => undefined);
   };
   const schedule = (): void => {
     isStale = true;
@@ -183,8 +183,6 @@ export function keepPolicies(
   );
   known.start(group);
 }
-
-const retryMs = 5_000;
 
 const tooLarge = `the policies of its namespace need more than ${namespaceSizeMax} rules and addresses; use fewer policies or selectors`;
 

@@ -29,7 +29,7 @@ export interface PolicyLoaderOptions {
  * Delay before a policy that the kernel rejected is retried, since the kernel may only have been short of memory. A new
  * version of the policy is tried immediately.
  */
-const retryMs = 300_000;
+const reloadDelayMs = 300_000;
 
 export function createPolicyLoader({ table, clock, onRefused, onRetryDue }: PolicyLoaderOptions): PolicyLoader {
   const refused = new WeakSet<NetworkPolicy>();
@@ -46,7 +46,7 @@ export function createPolicyLoader({ table, clock, onRefused, onRetryDue }: Poli
       refused.delete(policy);
       onRetryDue();
     };
-    clock.after(retryMs, retry, { unref: true });
+    clock.after(reloadDelayMs, retry, { unref: true });
   };
 
   return {

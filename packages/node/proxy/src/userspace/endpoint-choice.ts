@@ -26,7 +26,7 @@ function createEndpointChoice(clock: Clock): EndpointChoice {
   let clients: BoundedMap<string, { readonly key: string; readonly seenMs: number }> | undefined;
   let endpoints: readonly Endpoint[] = [];
   let affinityMs: number | undefined;
-  let turn = 0;
+  let rotation = 0;
 
   const remembered = (client: string): Endpoint | undefined => {
     const entry = clients?.get(client);
@@ -42,10 +42,10 @@ function createEndpointChoice(clock: Clock): EndpointChoice {
     },
     order(client) {
       if (endpoints.length === 0) return [];
-      const start = turn++ % endpoints.length;
-      const inTurn = [...endpoints.slice(start), ...endpoints.slice(0, start)];
+      const start = rotation++ % endpoints.length;
+      const rotated = [...endpoints.slice(start), ...endpoints.slice(0, start)];
       const first = remembered(client);
-      return first ? [first, ...inTurn.filter((endpoint) => endpoint !== first)] : inTurn;
+      return first ? [first, ...rotated.filter((endpoint) => endpoint !== first)] : rotated;
     },
     chose(client, endpoint) {
       if (affinityMs === undefined) return;

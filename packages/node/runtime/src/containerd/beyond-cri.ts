@@ -5,7 +5,7 @@
  */
 import { lchownSync } from 'node:fs';
 import { constants } from 'node:os';
-import { type Clock, OperatingError, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, poll } from '@flotilla/base';
 import type { ContainerConfig, Mount } from '@flotilla/cri';
 import { parseSignal } from '@flotilla/linux';
 import { runtime } from '@flotilla/wire/cri';
@@ -115,7 +115,8 @@ export async function stopWithSignal(
   if (name !== undefined) {
     const signal = parseSignal(name);
     await unlessGone(client.native.kill(container_id, typeof signal === 'number' ? signal : constants.signals[signal]));
-    while (clock.monotonicMs() < deadlineMs && (await statusIfRunning())) await sleep(clock, exitPollMs);
+    const timeoutMs = deadlineMs - clock.monotonicMs();
+    await poll(async () => !(await statusIfRunning()), { clock, interval: exitPollMs, timeoutMs });
   }
   await unlessGone(
     client.runtime.StopContainer({ container_id, timeout: name === undefined ? Math.ceil(timeout) : 0 }),

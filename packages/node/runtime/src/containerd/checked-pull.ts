@@ -9,12 +9,13 @@
 import { existsSync, mkdirSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import {
-  OperatingError,
   type TargetCheck,
+  OperatingError,
   checkName,
+  createKeyedLock,
   errorCodeOf,
-  isRecord,
   errorMessageOf,
+  isRecord,
   markHandled,
   removeOwnTree,
 } from '@flotilla/base';
@@ -45,11 +46,8 @@ export function withCheckedPulls(images: ImageService, options: CheckedPullOptio
   // Remove what an earlier process has left. If that fails, each download tries again, and reports the error.
   let cleared = removeOwnTree(parent);
   markHandled(cleared);
-  /**
-   * Maps each image name to its most recent pull. Pulls of the same name run one after another, so that the replicas of
-   * a Deployment download the image only once.
-   */
-  const turns = new Map<string, Promise<unknown>>();
+  /** Pulls of the same name run one after another, so that the replicas of a Deployment download the image only once. */
+  const withLock = createKeyedLock();
 
   const download = async (name: string, { auth, check }: PullImageRequest, signal: AbortSignal): Promise<string> => {
     signal.throwIfAborted();
@@ -65,7 +63,8 @@ export function withCheckedPulls(images: ImageService, options: CheckedPullOptio
       await importArchive(writeArchive(library.store, names), { ...options, images, name, id });
       return id;
     } catch (error) {
-      if (errorCodeOf(error) !== 'REGISTRY_UNAVAILABLE' || errorMessageOf(error).endsWith('--registries')) throw error;
+      const isForbidden = error instanceof Error && errorCodeOf(error.cause) === 'ADDRESS_FORBIDDEN';
+      if (errorCodeOf(error) !== 'REGISTRY_UNAVAILABLE' || isForbidden) throw error;
       const message = `${errorMessageOf(error)}; the kubelet pulls for this namespace without containerd's proxy and certificates, unless containerd's settings name the registry`;
       throw new OperatingError('REGISTRY_UNAVAILABLE', message, { cause: error });
     } finally {
@@ -86,13 +85,7 @@ export function withCheckedPulls(images: ImageService, options: CheckedPullOptio
       if (configured !== undefined) return images.pullImage(request, { signal });
 
       const name = formatImageName(parsed);
-      const turn = Promise.allSettled([turns.get(name)]).then(() => download(name, request, signal));
-      turns.set(name, turn);
-      try {
-        return { image_ref: await turn };
-      } finally {
-        if (turns.get(name) === turn) turns.delete(name);
-      }
+      return { image_ref: await withLock(name, () => download(name, request, signal)) };
     },
   };
 }

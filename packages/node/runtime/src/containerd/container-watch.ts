@@ -6,7 +6,17 @@
  * Invariant: the transitions of a container (created, started, stopped, deleted) are reported in this order, and each
  * only once.
  */
-import { type AsyncQueue, type Clock, type Logger, createAsyncQueue, errorMessageOf, sleep } from '@flotilla/base';
+import {
+  type AsyncQueue,
+  type Clock,
+  type Logger,
+  type NextRound,
+  Wakeup,
+  createAsyncQueue,
+  errorMessageOf,
+  repeat,
+  sleep,
+} from '@flotilla/base';
 import type {
   ContainerEventResponse,
   ContainerEventType,
@@ -65,8 +75,7 @@ export class ContainerWatch {
   readonly #readySandboxes = new Map<string, PodSandboxStatus>();
   readonly #readers = new Set<AsyncQueue<ContainerEventResponse>>();
   #looks = 0;
-  #hasNews = false;
-  #wake: () => void = () => undefined;
+  readonly #news = new Wakeup();
   #isBlind = false;
 
   constructor(options: ContainerWatchOptions) {
@@ -118,8 +127,7 @@ export class ContainerWatch {
 
   /** Wakes the `follow` loop so that it relists the containers now. */
   announce(): void {
-    this.#hasNews = true;
-    this.#wake();
+    this.#news.wake();
   }
 
   /** Lists the sandboxes and containers once, and emits an event for each change. */
@@ -152,8 +160,11 @@ export class ContainerWatch {
     const { clock, logger } = this.#options;
     let pauseMs = restMs;
     let isUnreachable = false;
-    while (!signal.aborted) {
-      this.#hasNews = false;
+    let news: AbortSignal | undefined;
+    const round = async (): Promise<NextRound> => {
+      const longestMs = this.#isBlind || isUnreachable ? eventlessRelistMs : idleRelistMs;
+      pauseMs = news?.aborted === false ? Math.min(pauseMs * 2, longestMs) : restMs;
+      news = this.#news.arm();
       try {
         await this.look();
         isUnreachable = false;
@@ -166,10 +177,9 @@ export class ContainerWatch {
       }
       // Pause briefly, so that a burst of changes causes only one relist.
       await sleep(clock, restMs, signal);
-      await this.#news(pauseMs, signal);
-      const longestMs = this.#isBlind || isUnreachable ? eventlessRelistMs : idleRelistMs;
-      pauseMs = this.#hasNews ? restMs : Math.min(pauseMs * 2, longestMs);
-    }
+      return { delayMs: pauseMs };
+    };
+    await repeat(round, { clock, signal, periodMs: restMs, wakeup: this.#news });
   }
 
   /**
@@ -178,36 +188,19 @@ export class ContainerWatch {
    */
   async listen(signal: AbortSignal): Promise<void> {
     const { client, clock } = this.#options;
-    while (!signal.aborted) {
+    const round = async (): Promise<NextRound> => {
       try {
         for await (const { topic, event } of client.events.Subscribe(subscription, { signal, waitForReady: true })) {
           if (topic !== '/tasks/exit' || isExitOfContainer(event?.value)) this.announce();
         }
       } catch (error) {
-        if (signal.aborted) return;
-        if (isRpcError(error, StatusCode.UNIMPLEMENTED)) {
-          this.#isBlind = true;
-          return;
-        }
+        this.#isBlind = isRpcError(error, StatusCode.UNIMPLEMENTED);
+        if (signal.aborted || this.#isBlind) return 'stop';
       }
       this.announce();
-      await sleep(clock, eventlessRelistMs, signal);
-    }
-  }
-
-  /** Resolves when the next change is announced, after `longestMs`, or when the signal is aborted. */
-  #news(longestMs: number, signal: AbortSignal): Promise<void> {
-    if (this.#hasNews || signal.aborted) return Promise.resolve();
-    return new Promise((resolve) => {
-      const end = (): void => {
-        timer.cancel();
-        signal.removeEventListener('abort', end);
-        resolve();
-      };
-      const timer = this.#options.clock.after(longestMs, end);
-      signal.addEventListener('abort', end, { once: true });
-      this.#wake = end;
-    });
+      return undefined;
+    };
+    await repeat(round, { clock, signal, periodMs: eventlessRelistMs });
   }
 
   #tell(id: string, step: Step, sandbox: PodSandboxStatus): void {

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { Transform } from 'node:stream';
-import { type Clock, sleep } from '@flotilla/base';
+import { type Clock, poll } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import type { ConnectedProgram, StreamingService } from '@flotilla/cri';
 import { connectCommand } from '../process/process-streaming.ts';
@@ -49,10 +49,10 @@ export function execAsUser(
   const { child } = command;
   async function awaitProcess(): Promise<void> {
     const failure = { code: 'EXEC_FAILED', what: "list the container's processes" };
-    while (child.exitCode === null && child.signalCode === null) {
-      if ((await runCtr(endpoint, ['tasks', 'ps', id], failure)).includes(execId)) return;
-      await sleep(clock, processPollMs);
-    }
+    const hasEnded = (): boolean => child.exitCode !== null || child.signalCode !== null;
+    const isListed = async (): Promise<boolean> =>
+      (await runCtr(endpoint, ['tasks', 'ps', id], failure)).includes(execId);
+    await poll(() => hasEnded() || isListed(), { clock, interval: processPollMs });
   }
   // The end of stdin is delayed until the exec process exists. `ctr` loses an EOF that arrives earlier, and the process
   // would then wait forever.

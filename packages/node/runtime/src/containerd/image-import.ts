@@ -5,7 +5,7 @@
  */
 import { once } from 'node:events';
 import { pipeline } from 'node:stream/promises';
-import { type Clock, OperatingError, errorMessageOf, sleep, unlessAborted, readTail } from '@flotilla/base';
+import { type Clock, OperatingError, createLock, errorMessageOf, poll, readTail, unlessAborted } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import type { ImageService, SharedSource } from '@flotilla/cri';
 import { formatImageName, openImageLibrary, parseImageName, writeArchive } from '@flotilla/oci';
@@ -19,10 +19,10 @@ export interface ImageImportOptions {
 }
 
 /**
- * Interval and maximum number of polls for an imported image. Polling is needed because containerd's CRI plugin learns
+ * Interval and time limit of the polls for an imported image. Polling is needed because containerd's CRI plugin learns
  * of an import asynchronously, through an event.
  */
-const [pollMs, maxPolls] = [50, 600];
+const listingChecks = { interval: 50, timeoutMs: 30_000 };
 
 /**
  * Wraps an image service so that `pullImage` supports the request's `shared` field, which fetches the image from the
@@ -33,7 +33,7 @@ export function withImageImport(images: ImageService, options: ImageImportOption
   const idOf = async (image: string): Promise<string | undefined> =>
     (await images.imageStatus({ image: { image } })).image?.id;
   /** Serializes imports, so that the replicas of a Deployment reuse one import instead of repeating it. */
-  let queue: Promise<unknown> = Promise.resolve();
+  const withLock = createLock();
   let last: { readonly reference: string; readonly id: string } | undefined;
 
   const importImage = async (name: string, shared: SharedSource, signal: AbortSignal): Promise<string> => {
@@ -60,9 +60,8 @@ export function withImageImport(images: ImageService, options: ImageImportOption
     async pullImage(request, { signal = new AbortController().signal } = {}) {
       const { image, shared } = request;
       if (!shared) return images.pullImage(request, { signal });
-      const turn = queue.then(() => importImage(formatImageName(parseImageName(image.image)), shared, signal));
-      queue = Promise.allSettled([turn]).then(() => undefined);
-      return { image_ref: await unlessAborted(turn, signal) };
+      const importing = withLock(() => importImage(formatImageName(parseImageName(image.image)), shared, signal));
+      return { image_ref: await unlessAborted(importing, signal) };
     },
   };
 }
@@ -83,11 +82,10 @@ export async function importArchive(
   { endpoint, images, name, id, clock }: ArchiveImport,
 ): Promise<void> {
   await runImport(archive, endpoint);
-  for (let polls = 0; (await images.imageStatus({ image: { image: name } })).image?.id !== id; polls += 1) {
-    if (polls === maxPolls)
-      throw new OperatingError('IMAGE_PULL_FAILED', 'containerd does not list the imported image');
-    await sleep(clock, pollMs);
-  }
+  const isListed = async (): Promise<boolean> =>
+    (await images.imageStatus({ image: { image: name } })).image?.id === id;
+  if (!(await poll(isListed, { ...listingChecks, clock })))
+    throw new OperatingError('IMAGE_PULL_FAILED', 'containerd does not list the imported image');
 }
 
 /**

@@ -4,7 +4,7 @@
  * by much.
  */
 import { renameSync, rmSync, statSync } from 'node:fs';
-import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, type NextRound, errorMessageOf, repeat } from '@flotilla/base';
 import { closedLogFiles, closedLogPath, type LogLimits } from '@flotilla/cri';
 
 const idleRelistMs = 1_000;
@@ -25,7 +25,7 @@ export interface LogRotationOptions {
 export async function rotateLogs(options: LogRotationOptions, signal: AbortSignal): Promise<void> {
   const { limits, running, logPathOf, clock, logger } = options;
   const logs = new Map<string, { readonly path: string; size: number }>();
-  while (!signal.aborted) {
+  const round = async (): Promise<NextRound> => {
     const ids = new Set(running());
     for (const id of logs.keys()) if (!ids.has(id)) logs.delete(id);
     let isBusy = false;
@@ -42,8 +42,9 @@ export async function rotateLogs(options: LogRotationOptions, signal: AbortSigna
           logger.warn('failed to rotate a container log', { container: id, reason: errorMessageOf(error) });
       }
     }
-    await sleep(clock, isBusy ? busyPauseMs : idleRelistMs, signal);
-  }
+    return { delayMs: isBusy ? busyPauseMs : idleRelistMs };
+  };
+  await repeat(round, { clock, signal, periodMs: idleRelistMs });
 }
 
 interface FullLog {

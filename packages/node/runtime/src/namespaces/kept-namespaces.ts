@@ -5,7 +5,7 @@
  */
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
-import { type Clock, OperatingError, isRecord, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, isRecord, poll } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import {
   type ProcessIdentity,
@@ -86,15 +86,12 @@ export function findKeptNamespaces(file: string, { leavesService }: ServiceOptio
 export async function endKeptNamespaces(file: string, clock: Clock): Promise<void> {
   const record = readJson(file, isKeptRecord);
   if (record) signalGroup(record.keeper, 'SIGKILL');
-  const endMs = clock.monotonicMs() + endTimeoutMs;
-  while (record && isRunning(record.namespaces)) {
-    if (clock.monotonicMs() > endMs) {
-      throw new OperatingError(
-        'NAMESPACES_FAILED',
-        `timed out waiting for the kept pods below process ${record.namespaces.pid} to exit`,
-      );
-    }
-    await sleep(clock, endPollMs);
+  if (
+    record &&
+    !(await poll(() => !isRunning(record.namespaces), { clock, interval: endPollMs, timeoutMs: endTimeoutMs }))
+  ) {
+    const text = `timed out waiting for the kept pods below process ${record.namespaces.pid} to exit`;
+    throw new OperatingError('NAMESPACES_FAILED', text);
   }
   rmSync(file, { force: true });
 }

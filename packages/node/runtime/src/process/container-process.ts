@@ -12,12 +12,13 @@ import { Readable, type Writable } from 'node:stream';
 import {
   type Clock,
   type Logger,
-  OperatingError,
   type Timer,
+  OperatingError,
   allEnded,
   assert,
   errorMessageOf,
-  sleep,
+  poll,
+  within,
 } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import type { LinuxContainerResources } from '@flotilla/cri';
@@ -333,10 +334,8 @@ export class ContainerProcess {
     const { clock } = this.#dependencies;
     for (;;) {
       const remainingMs = (this.#kill?.atMs ?? 0) + killTimeoutMs - clock.monotonicMs();
-      const timeout = new AbortController();
-      const stops = [timeout.signal, this.#closed.signal, ...(signal ? [signal] : [])];
-      await Promise.race([this.#ended, sleep(clock, Math.max(0, remainingMs), AbortSignal.any(stops))]);
-      timeout.abort();
+      const stop = AbortSignal.any([this.#closed.signal, ...(signal ? [signal] : [])]);
+      await within(this.#ended, { clock, timeoutMs: Math.max(0, remainingMs), signal: stop });
       if (this.#record.phase.state === 'exited' || this.#closed.signal.aborted || signal?.aborted === true) return;
       if ((this.#kill?.atMs ?? 0) + killTimeoutMs <= clock.monotonicMs()) {
         throw new OperatingError(
@@ -401,7 +400,7 @@ export class ContainerProcess {
       child.once('exit', (code, signal) => resolveExit(exitOf(code, signal)));
     });
     child.unref();
-    // This runs in the same event loop turn as the spawn, so the child cannot have been reaped yet and its PID cannot
+    // This runs in the same event loop iteration as the spawn, so the child cannot have been reaped yet and its PID cannot
     // have been reused.
     if (pid !== undefined) this.#enter({ state: 'running', startedAtMs, process: identifyChild(pid) });
     if (pid !== undefined) isolation.spawned?.(pid, this.#record.config);
@@ -444,9 +443,10 @@ export class ContainerProcess {
   /** Calls `succeeds` with exponential backoff until it returns true or `detach` is called. */
   async #repeatUntil(succeeds: () => boolean): Promise<void> {
     const { signal } = this.#closed;
-    for (let waitMs = 5; !signal.aborted && !succeeds(); waitMs = Math.min(1000, waitMs * 2)) {
-      await sleep(this.#dependencies.clock, waitMs, signal);
-    }
+    const interval = { initialMs: 5, maxMs: 1000, jitter: 0 };
+    await poll(succeeds, { clock: this.#dependencies.clock, signal, interval }).catch((error: unknown) => {
+      if (!signal.aborted) throw error;
+    });
   }
 
   async #exit(exit: ContainerExit): Promise<void> {

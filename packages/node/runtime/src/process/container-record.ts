@@ -1,6 +1,6 @@
 /**
  * Stores records of sandboxes and containers on disk, so that a restarted kubelet can find every process that the
- * previous kubelet started. The phase `starting` is written before the spawn, and `running` in the same event loop turn
+ * previous kubelet started. The phase `starting` is written before the spawn, and `running` in the same event loop iteration
  * as the spawn. After a crash between the two, the process is found by the marker variable in its environment.
  */
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';

@@ -3,8 +3,7 @@
  * collects its output.
  */
 import type { Readable } from 'node:stream';
-import { setImmediate as yieldTurn } from 'node:timers/promises';
-import { OperatingError, sleep, type Clock } from '@flotilla/base';
+import { type Clock, OperatingError, atTurnEnd, within } from '@flotilla/base';
 import type { ExecSyncResponse } from '@flotilla/cri';
 import { listDescendants, sendSignal } from '@flotilla/linux';
 import type { PipedCommand } from '../stdio/piped-command.ts';
@@ -47,15 +46,18 @@ export async function execSync(
   const abort = (): void => kill(new OperatingError('EXEC_FAILED', 'the command was aborted'));
   if (signal?.aborted === true) abort();
   signal?.addEventListener('abort', abort, { once: true });
-  const over = new AbortController();
   try {
     const code = await command.exited.finally(() => {
       timer?.cancel();
       signal?.removeEventListener('abort', abort);
     });
     // The wait for the remaining output is limited, because a background child of the command may keep the pipes open.
-    // After a stall, timers fire before pipes are read, hence the extra turn.
-    await Promise.race([command.drained, sleep(clock, drainMs, over.signal).then(() => yieldTurn())]);
+    // After a stall, timers fire before pipes are read, hence the extra iteration of the event loop.
+    const isDrained = await within(
+      command.drained.then(() => true),
+      { clock, timeoutMs: drainMs },
+    );
+    if (!isDrained) await new Promise<void>(atTurnEnd);
     if (failure) throw failure;
     // The sandbox's launcher (`init-process.pl`) looks the program up only inside the container.
     const denied = `exec: "${cmd[0]}": permission denied`;
@@ -64,7 +66,6 @@ export async function execSync(
       throw new OperatingError('EXEC_FAILED', launchFailure);
     return { stdout: stdout(), stderr: stderr(), exit_code: code };
   } finally {
-    over.abort();
     command.stdout.destroy();
     command.stderr.destroy();
   }

@@ -35,7 +35,7 @@ function sharePort(server: Server, path: string, address: readonly unknown[]): v
   const endings: (() => unknown)[] = [() => Object.assign(server, { emit, close })];
   const end = (): void => endings.splice(0).forEach((step) => step());
   let isFirstHolder = true;
-  let turn = 0;
+  let rotation = 0;
 
   const hold = (): void => {
     // A holder that was killed has left its socket behind.
@@ -50,7 +50,7 @@ function sharePort(server: Server, path: string, address: readonly unknown[]): v
     endings.unshift(() => registry.close());
   };
   const dispatch = (client: Socket): void => {
-    const port = [...replicas.values()][turn++ % (replicas.size + 1)];
+    const port = [...replicas.values()][rotation++ % (replicas.size + 1)];
     if (port === undefined) emit('connection', client);
     else relay(client, port);
   };

@@ -1,6 +1,6 @@
 /** Runs programs on a pseudo-terminal by using the host's `script` command, because Node.js cannot allocate one. */
 import { readlinkSync } from 'node:fs';
-import { sleep, type Clock, shellQuote } from '@flotilla/base';
+import { type Clock, poll, shellQuote } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import type { TerminalSize } from '@flotilla/cri';
 import { listDescendants, toolEnvironment } from '@flotilla/linux';
@@ -31,20 +31,19 @@ export async function resizeTerminal(
   { width, height }: TerminalSize,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
 ): Promise<void> {
-  const untilMs = clock.monotonicMs() + timeoutMs;
-  while (!signal.aborted && clock.monotonicMs() < untilMs) {
-    const terminal = listDescendants(pid)
+  const findTerminal = (): string | undefined =>
+    listDescendants(pid)
       .map((child) => `/proc/${child}/fd/0`)
       .find(isTerminal);
-    if (terminal !== undefined) {
-      const size = ['rows', String(height), 'cols', String(width)];
-      const child = spawn('stty', ['-F', terminal, ...size], { env: toolEnvironment(), stdio: 'ignore' });
-      // Errors are ignored, because a terminal that has just closed does not need to be resized.
-      child.on('error', () => undefined);
-      return;
-    }
-    await sleep(clock, lookMs, signal);
-  }
+  const terminal = await poll(findTerminal, { clock, signal, interval: lookMs, timeoutMs }).catch((error: unknown) => {
+    if (!signal.aborted) throw error;
+    return undefined;
+  });
+  if (terminal === undefined) return;
+  const size = ['rows', String(height), 'cols', String(width)];
+  const child = spawn('stty', ['-F', terminal, ...size], { env: toolEnvironment(), stdio: 'ignore' });
+  // Errors are ignored, because a terminal that has just closed does not need to be resized.
+  child.on('error', () => undefined);
 }
 
 function isTerminal(path: string): boolean {

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { Socket } from 'node:net';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { type Clock, type Logger, assert, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, type NextRound, assert, errorMessageOf, repeat, within } from '@flotilla/base';
 import { findNodeProgram, spawn } from '@flotilla/base/child-process';
 import type { LogStream } from '@flotilla/cri';
 import { type ServiceOptions, connectIfListening, outsideService } from '@flotilla/linux';
@@ -136,10 +136,14 @@ export class LogClient {
   }
 
   async #within(reply: Promise<void>): Promise<void> {
-    const over = new AbortController();
-    const timeout = sleep(this.#options.clock, replyTimeoutMs, over.signal).then(() => 'timeout');
-    if ((await Promise.race([reply, timeout])) === 'timeout') this.#options.logger.warn('the log process is stuck');
-    over.abort();
+    const { clock, logger } = this.#options;
+    if (
+      !(await within(
+        reply.then(() => true),
+        { clock, timeoutMs: replyTimeoutMs },
+      ))
+    )
+      logger.warn('the log process is stuck');
   }
 
   #send(request: LogRequest): void {
@@ -150,18 +154,19 @@ export class LogClient {
   async #run(): Promise<void> {
     const { directory, clock, logger } = this.#options;
     const { signal } = this.#closed;
-    while (!signal.aborted) {
+    const round = async (): Promise<NextRound> => {
       try {
         await this.#serve(
           (await connectIfListening(join(directory, socketName))) ?? (await startLogProcess(this.#options)),
         );
         if (!signal.aborted) logger.warn('the log process exited; restarting it');
-        await sleep(clock, restartDelayMs, signal);
+        return undefined;
       } catch (error) {
         logger.error('failed to start the log process', { reason: errorMessageOf(error) });
-        await sleep(clock, 10 * restartDelayMs, signal);
+        return { delayMs: 10 * restartDelayMs };
       }
-    }
+    };
+    await repeat(round, { clock, signal, periodMs: restartDelayMs });
   }
 
   /**

@@ -177,12 +177,15 @@ t.test(
     const pulls = requests('PullImage').length;
     for (const config of [null, {}, { registry: { configPath, configs: { 'registry-1.docker.io': {} } } }]) {
       configure(config);
-      t.match(
-        await outcome('192.0.2.5'),
-        /^REGISTRY_UNAVAILABLE: .*it is a node; the kubelet pulls for this namespace without containerd's proxy/,
-        'the kubelet dials, and checks',
-      );
+      t.match(await outcome('192.0.2.5'), /^REGISTRY_UNAVAILABLE: .*it is a node$/, 'the kubelet dials, and checks');
     }
+    await t.rejects(
+      images.pullImage({ ...named('192.0.2.5/web'), check: () => Promise.reject(new Error('no route')) }),
+      {
+        code: 'REGISTRY_UNAVAILABLE',
+        message: /no route; the kubelet pulls for this namespace without containerd's proxy/,
+      },
+    );
     t.equal(requests('PullImage').length, pulls);
   },
 );

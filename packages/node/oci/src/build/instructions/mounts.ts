@@ -1,7 +1,7 @@
 /** Implements the mount types of `RUN --mount`: bind, cache, secret, ssh and tmpfs. */
 import { existsSync, mkdirSync } from 'node:fs';
 import { join, posix } from 'node:path';
-import { type EndStep, errorCodeOf, sleep } from '@flotilla/base';
+import { type EndStep, errorCodeOf, retry } from '@flotilla/base';
 import { type UserNamespace, lockDirectory } from '@flotilla/linux';
 import { withOwnerRecord } from '../../layers/recorded-owners.ts';
 import { untar } from '../../layers/unpacking.ts';
@@ -177,13 +177,6 @@ function planTmpfs(options: Options, scope: Scope): PlannedMount {
 
 /** Locks a cache mount's directory, waiting until no other build uses it. Returns a function that releases the lock. */
 export async function lockMount(directory: string, { clock, signal }: Build): Promise<EndStep> {
-  for (;;) {
-    try {
-      return lockDirectory(directory).release;
-    } catch (error) {
-      if (errorCodeOf(error) !== 'DATA_DIR_IN_USE') throw error;
-    }
-    await sleep(clock, lockPollMs, signal);
-    signal.throwIfAborted();
-  }
+  const retries = (error: unknown): boolean => errorCodeOf(error) === 'DATA_DIR_IN_USE';
+  return await retry(() => lockDirectory(directory).release, { clock, signal, backoff: lockPollMs, retries });
 }

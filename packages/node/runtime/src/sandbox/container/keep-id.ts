@@ -6,7 +6,7 @@
  */
 import { accessSync, constants, existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Clock, OperatingError, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, errorCodeOf, errorMessageOf, poll } from '@flotilla/base';
 import type { ContainerConfig, PodSandboxMetadata, RuntimeNotice, UserNamespaceOption } from '@flotilla/cri';
 import {
   type KeptId,
@@ -114,12 +114,11 @@ export function openKeepId({ cluster, firstUseFile, clock, tell }: KeepIdOptions
   const formerUid = uid === partner ? toVisibleUid(cluster, uid) : undefined;
 
   const findBusy = async (volumes: readonly string[], timeoutMs: number): Promise<readonly string[]> => {
-    const deadlineMs = clock.monotonicMs() + timeoutMs;
-    for (;;) {
-      const busy = formerUid === undefined ? [] : volumes.filter((path) => isMountedWithoutKeptIds(path, cluster, uid));
-      if (busy.length === 0 || clock.monotonicMs() >= deadlineMs) return busy;
-      await sleep(clock, busyPollMs);
-    }
+    let busy: readonly string[] = [];
+    const areFree = (): boolean =>
+      (busy = volumes.filter((path) => isMountedWithoutKeptIds(path, cluster, uid))).length === 0;
+    if (formerUid !== undefined) await poll(areFree, { clock, interval: busyPollMs, timeoutMs });
+    return busy;
   };
 
   return {
