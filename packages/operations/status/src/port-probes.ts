@@ -1,5 +1,5 @@
 /** Opens TCP connections and closes them without sending a byte, on a node or where the checks run. */
-import { type Clock, dialTcp, errorCodeOf, errorMessageOf, isRecord, sleep } from '@flotilla/base';
+import { type Clock, dialTcp, errorCodeOf, errorMessageOf, isRecord, poll, sleep } from '@flotilla/base';
 import type { ProbeFailure } from '@flotilla/network';
 import { addressAndPort, hasFields, isListOf, parseReportRequest } from './node-report.ts';
 
@@ -36,12 +36,16 @@ export async function findLastingFailure(
   const explain = (error: unknown): string =>
     late.signal.aborted ? noAnswer : (errorCodeOf(error) ?? errorMessageOf(error));
   try {
-    while (!late.signal.aborted) {
-      const reason = await attempt(late.signal).catch(explain);
-      if (reason === undefined || clock.monotonicMs() - startMs >= lastingMs) return reason;
-      await sleep(clock, pauseMs, late.signal);
-    }
-    throw new Error('too little time was left for the probes');
+    const verdict = await poll(
+      async () => {
+        const reason = await attempt(late.signal).catch(explain);
+        return (reason === undefined || clock.monotonicMs() - startMs >= lastingMs) && { reason };
+      },
+      { clock, signal: late.signal, interval: pauseMs },
+    );
+    return verdict.reason;
+  } catch (error) {
+    throw late.signal.aborted ? new Error('too little time was left for the probes') : error;
   } finally {
     timer.cancel();
   }

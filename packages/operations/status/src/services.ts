@@ -1,5 +1,4 @@
 /** Checks that each Service leads to pods, and connects through each published port. */
-import { setImmediate } from 'node:timers/promises';
 import {
   type Finding,
   type Ingress,
@@ -36,7 +35,7 @@ import {
   selectPods,
 } from '@flotilla/api/explanations';
 import { keyOf, unlessNotFound } from '@flotilla/api-client';
-import { timeoutSignal } from '@flotilla/base';
+import { createPacer, timeoutSignal } from '@flotilla/base';
 import { counted, describeCrossing, findingAbout, mergeReports } from './checks.ts';
 import { getDocument, withConnection } from './get-document.ts';
 import { type Visit, groupBy, hasSettled, takeFairly } from './inventory.ts';
@@ -109,13 +108,14 @@ export async function checkServices(visit: Visit): Promise<StatusReport> {
     .map((pod) => ({ object: pod, hops: planHostPortHops(pod) }))
     .filter(({ hops }) => hops.length > 0);
   const notes: string[] = [];
+  const pace = createPacer(clock);
   for (const service of taken) {
     const near = neighborhoodOf(service);
     plans.push(planService(service, near, cluster));
     const pod = near.policies.length > 0 && selectPods(service, near.pods).find(isServing);
     if (pod) notes.push(...policyPortNotes(service, pod, findIsolatingPolicies(service, near)));
     // Matching selectors takes long in a large cluster, and the checks may be running in an API server.
-    if (plans.length % 20 === 0) await setImmediate();
+    await pace();
   }
   const outcomes = await tryHops(plans, probing, visit);
   const reports = plans.map(async (plan) => {

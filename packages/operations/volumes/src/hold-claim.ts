@@ -26,9 +26,10 @@ import {
   OperatingError,
   errorMessageOf,
   findLastingProblem,
-  sleep,
-  timeoutSignal,
+  poll,
+  repeat,
   shellWord,
+  timeoutSignal,
 } from '@flotilla/base';
 import { changeVolume } from './change-volume.ts';
 import { listClaimPods, whyNotReplaceable } from './claim-pods.ts';
@@ -153,14 +154,15 @@ async function holdVolume(
   };
 
   const keepRenewing = async (): Promise<void> => {
-    for (let renewals = 1; ; renewals++) {
-      await sleep(clock, renewalMs, end.signal);
-      if (end.signal.aborted) return;
+    let renewals = 0;
+    const round = async (): Promise<void> => {
+      renewals++;
       await changeVolume({ ...context, signal: end.signal }, name, (current) => {
         requireOurs(current);
         return withHold(current, { id, purpose, renewals });
       });
-    }
+    };
+    await repeat(round, { clock, signal: end.signal, periodMs: renewalMs, initialDelayMs: renewalMs });
   };
 
   const volume = await takeHold(context, { claim, name, hold: { id, purpose, renewals: 0 } });
@@ -213,19 +215,22 @@ async function takeHold(
   const { clock, signal, report } = context;
   const deadlineMs = clock.monotonicMs() + 4 * holdTimeoutMs;
   let first: VolumeHold | undefined;
-  for (;;) {
-    const volume = await changeVolume(context, name, (current) =>
-      readHold(current) ? undefined : withHold(current, hold),
-    );
-    const other = readHold(volume);
-    if (!other || other.id === hold.id) return volume;
-    const text = `claim ${nameKey(claim)} is held for ${other.purpose}`;
-    if (!first) report(`${text}; waiting up to ${holdTimeoutMs / 1000} s, in case that command has died`);
-    first ??= other;
-    if (other.id !== first.id || other.renewals !== first.renewals || clock.monotonicMs() > deadlineMs)
-      throw new OperatingError('VOLUME_HELD', `${text}: try again when that has ended`);
-    await sleep(clock, 4 * pollMs, signal);
-  }
+  return await poll(
+    async () => {
+      const volume = await changeVolume(context, name, (current) =>
+        readHold(current) ? undefined : withHold(current, hold),
+      );
+      const other = readHold(volume);
+      if (!other || other.id === hold.id) return volume;
+      const text = `claim ${nameKey(claim)} is held for ${other.purpose}`;
+      if (!first) report(`${text}; waiting up to ${holdTimeoutMs / 1000} s, in case that command has died`);
+      first ??= other;
+      if (other.id !== first.id || other.renewals !== first.renewals || clock.monotonicMs() > deadlineMs)
+        throw new OperatingError('VOLUME_HELD', `${text}: try again when that has ended`);
+      return undefined;
+    },
+    { clock, signal, interval: 4 * pollMs },
+  );
 }
 
 interface Stopping {

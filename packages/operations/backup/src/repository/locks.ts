@@ -4,8 +4,8 @@
  */
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { OperatingError, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
-import type { Restic } from './restic.ts';
+import { OperatingError, errorCodeOf, retry } from '@flotilla/base';
+import { type Restic, describeLockHolder } from './restic.ts';
 
 export interface ResticLock {
   /**
@@ -27,7 +27,7 @@ interface Observer {
 
 /** The age, in milliseconds, after which restic itself considers a lock stale. */
 const staleMs = 30 * 60_000;
-const retryMs = 10_000;
+const lockPollMs = 10_000;
 
 /**
  * Returns the restic arguments that remove the locks, or undefined if any lock may still be in use. Adds `--remove-all`
@@ -84,18 +84,20 @@ export async function retryWhileLocked<T>(
 ): Promise<T> {
   const { clock, signal, report } = restic;
   const deadlineMs = clock.monotonicMs() + waitMs;
-  for (let round = 0; ; round++) {
+  const isLocked = (error: unknown): boolean => errorCodeOf(error) === 'REPOSITORY_LOCKED';
+  let failures = 0;
+  const attemptOrExplain = async (): Promise<T> => {
     try {
       return await attempt();
     } catch (error) {
-      if (errorCodeOf(error) !== 'REPOSITORY_LOCKED') throw error;
-      if ((await removeStaleLocks(restic)) && round === 0) continue;
+      if (!isLocked(error)) throw error;
+      const round = failures++;
+      if ((await removeStaleLocks(restic)) && round === 0) return await attemptOrExplain();
       const advice = 'if that restic no longer runs, `restic unlock --remove-all` removes its lock';
-      const holder = /already locked.*? on \S+/.exec(errorMessageOf(error))?.[0] ?? 'locked';
-      const text = `the repository is ${holder}; ${advice}`;
-      if (clock.monotonicMs() >= deadlineMs) throw new OperatingError('REPOSITORY_LOCKED', text, { cause: error });
-      if (round % 30 === 0) report(`waiting, because ${text}`);
-      await sleep(clock, retryMs, signal);
+      const text = `the repository is ${describeLockHolder(error)}; ${advice}`;
+      if (round % 30 === 0 && clock.monotonicMs() < deadlineMs) report(`waiting, because ${text}`);
+      throw new OperatingError('REPOSITORY_LOCKED', text, { cause: error });
     }
-  }
+  };
+  return await retry(attemptOrExplain, { clock, signal, backoff: lockPollMs, timeoutMs: waitMs, retries: isLocked });
 }

@@ -8,7 +8,7 @@ import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
-import { type Clock, OperatingError, errorCodeOf, removeOwnTree } from '@flotilla/base';
+import { type Clock, OperatingError, errorCodeOf, errorMessageOf, removeOwnTree } from '@flotilla/base';
 import { type ChildProcess, spawn } from '@flotilla/base/child-process';
 import { adjustOomScore, toolEnvironment } from '@flotilla/linux';
 import { type RepositoryAccess, redactSecrets, sshDestination } from './access.ts';
@@ -214,6 +214,11 @@ async function* streamRestic(
 const absentConfig =
   /repository does not exist|unable to open config file: .*?(?:no such file or directory|(?:file|<config\/>|specified (?:key|bucket|blob|container)) does not exist|object doesn't exist|NoSuch(?:Key|Bucket)|(?:Blob|Container)NotFound|Object Not Found|(?:: |Error |StatusCode=)404\b)/;
 const damage = /repository contains errors|invalid data returned/;
+
+/** Returns restic's words for who holds the lock, from a `REPOSITORY_LOCKED` error. */
+export function describeLockHolder(error: unknown): string {
+  return /already locked.*? on \S+/.exec(errorMessageOf(error))?.[0] ?? 'locked';
+}
 
 /**
  * Converts restic's error output to an OperatingError. It matches the messages, because restic has distinct exit codes

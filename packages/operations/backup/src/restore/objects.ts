@@ -13,7 +13,7 @@ import {
   restoringLabel,
 } from '@flotilla/api';
 import { type ResourceClient, discoverResources, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, errorMessageOf, sleep } from '@flotilla/base';
+import { OperatingError, errorMessageOf, poll } from '@flotilla/base';
 import type { VolumeContext } from '@flotilla/volumes';
 import {
   type AnyObject,
@@ -122,10 +122,13 @@ async function create(context: ObjectContext, saved: AnyObject): Promise<void> {
 
 /** Gives the quota controller some time to count the usage, without which the quota would reject the next objects. */
 async function awaitUsage(context: ObjectContext, quota: AnyObject): Promise<void> {
-  for (let waitedMs = 0; waitedMs < quotaWaitMs; waitedMs += quotaPollMs) {
-    if ('used' in ((await readCurrent(context, quota))?.status ?? {})) return;
-    await sleep(context.clock, quotaPollMs, context.signal);
-  }
+  const isCounted = async (): Promise<boolean> => 'used' in ((await readCurrent(context, quota))?.status ?? {});
+  await poll(isCounted, {
+    clock: context.clock,
+    signal: context.signal,
+    interval: quotaPollMs,
+    timeoutMs: quotaWaitMs,
+  });
 }
 
 /** Adds those labels and annotations of the backup that the object lacks. */

@@ -3,7 +3,7 @@
  * annotation requests it. If they may not be stopped, or don't stop in time, the claims are copied live, with a caveat.
  */
 import { type Pod, persistentVolumeClaims } from '@flotilla/api';
-import { OperatingError, errorCodeOf, errorMessageOf, sleep, withAnySignal } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, repeat, withAnySignal } from '@flotilla/base';
 import {
   type BackupRecord,
   type ClaimInfo,
@@ -150,13 +150,17 @@ async function awaitBudgets(context: GroupContext, subjects: readonly ClaimSubje
   const { clock, signal, report, waitLimit } = context;
   const [wait, deadlineMs] = [waitLimit.begin(), clock.monotonicMs() + budgetWaitMs];
   try {
-    for (let round = 0; !wait.signal.aborted && clock.monotonicMs() < deadlineMs; round++) {
+    let isFirst = true;
+    const round = async (): Promise<'stop' | undefined> => {
+      if (clock.monotonicMs() >= deadlineMs) return 'stop';
       const obstacle = await findStopObstacle(context, [...(await listUsers(context, subjects)).values()]);
-      if (obstacle?.isTemporary !== true) return;
-      if (round === 0) report(`waiting, because ${obstacle.reason}`);
-      await sleep(clock, budgetPollMs, signal, wait.signal);
-      signal.throwIfAborted();
-    }
+      if (obstacle?.isTemporary !== true) return 'stop';
+      if (isFirst) report(`waiting, because ${obstacle.reason}`);
+      isFirst = false;
+      return undefined;
+    };
+    await repeat(round, { clock, signal: AbortSignal.any([signal, wait.signal]), periodMs: budgetPollMs });
+    signal.throwIfAborted();
   } finally {
     wait.end();
   }

@@ -5,7 +5,7 @@
 import { X509Certificate, createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { OperatingError, errorCodeOf, errorMessageOf, sleep, shellWord } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, poll, shellWord } from '@flotilla/base';
 import { listClaims } from '@flotilla/volumes';
 import { type Catalog, describeSubject, filterByCluster, seriesKey, shortId } from '../repository/catalog.ts';
 import { type DataPart, checkRepository, chooseDataPart } from '../repository/check.ts';
@@ -74,8 +74,7 @@ export async function withBackupLock<T>(
   const { etcd, server, clock, signal, report } = session;
   const { lockHolder } = await readRecords(etcd, session);
   if (lockHolder !== undefined) report(`waiting for the backup on ${lockHolder} to end`);
-  let lock: BackupLock | undefined;
-  while (!(lock = await tryLock(etcd, server, signal))) await sleep(clock, lockPollMs, signal);
+  const lock = await poll(() => tryLock(etcd, server, signal), { clock, signal, interval: lockPollMs });
   return await whileLocked(session, lock, work);
 }
 
@@ -86,8 +85,9 @@ export async function withBackupLock<T>(
 export async function cancelRun({ etcd, clock, signal, report }: BackupSession): Promise<boolean> {
   if (!(await requestCancellation(etcd, signal))) return false;
   report('waiting for the running backup to release its claims and run its post-backup hooks');
-  while ((await etcd.kv.range({ key: recordKeys.cancel }, { signal })).kvs.length > 0)
-    await sleep(clock, lockPollMs, signal);
+  const hasEnded = async (): Promise<boolean> =>
+    (await etcd.kv.range({ key: recordKeys.cancel }, { signal })).kvs.length === 0;
+  await poll(hasEnded, { clock, signal, interval: lockPollMs });
   return true;
 }
 

@@ -15,7 +15,7 @@ export const defaultSchedule = { interval: '24h', keep: 7 } as const;
 const minuteMs = 60_000;
 const dayMs = 86_400_000;
 /** The delay before a retry, after a backup was interrupted or could not open the repository. */
-const retryMs = 10 * minuteMs;
+const nextAttemptMs = 10 * minuteMs;
 
 /** @throws OperatingError `INVALID_SCHEDULE` if an option is invalid */
 export function checkSchedule({ interval, at, maxWait, keep, keepWeekly = 0, keepMonthly = 0 }: ScheduleOptions): void {
@@ -52,7 +52,7 @@ function nextDueMs({ interval, at, sinceMs, alignedMs = sinceMs }: BackupSchedul
 /** True if the time since the last run can't be that of a schedule, because the clock has jumped or servers were off. */
 export function hasClockJumped({ interval }: ScheduleOptions, { lastRun }: BackupHistory, nowMs: number): boolean {
   const [elapsedMs, intervalMs] = [nowMs - (lastRun?.startedMs ?? nowMs), durationMs(interval) || Infinity];
-  return elapsedMs < -retryMs || elapsedMs > 2 * intervalMs + 60 * minuteMs;
+  return elapsedMs < -nextAttemptMs || elapsedMs > 2 * intervalMs + 60 * minuteMs;
 }
 
 export interface Observation {
@@ -75,18 +75,18 @@ export function msUntilDue(
   if (!settings || settings.isPaused || intervalMs === 0) return Infinity;
   // A timestamp far in the future comes from a wrong clock. It is treated as very old, so that it does not postpone
   // backups until then.
-  const elapsedSince = (thenMs: number): number => (thenMs > nowMs + retryMs ? Infinity : nowMs - thenMs);
+  const elapsedSince = (thenMs: number): number => (thenMs > nowMs + nextAttemptMs ? Infinity : nowMs - thenMs);
   const { lastRun, unableServers = {} } = history;
   const lastMs = lastRun?.startedMs ?? settings.sinceMs;
   const schedule = elapsedSince(settings.alignedMs ?? 0) === Infinity ? { ...settings, alignedMs: 0 } : settings;
   const pauseMs =
     lastRun && lastRun.state !== 'finished'
-      ? Math.min(retryMs, intervalMs)
+      ? Math.min(nextAttemptMs, intervalMs)
       : nextDueMs(schedule, lastRun?.startedMs) - lastMs;
   const elapsedMs = sinceLastRunMs ?? elapsedSince(lastMs);
   // A backup that started just before its time of day would be followed by a second one, so the wall clock must agree.
   const dueInMs = pauseMs - (settings.at === undefined ? elapsedMs : Math.min(elapsedMs, elapsedSince(lastMs)));
-  const retryInMs = Math.min(retryMs, intervalMs) - elapsedSince(unableServers[server]?.atMs ?? -Infinity);
+  const retryInMs = Math.min(nextAttemptMs, intervalMs) - elapsedSince(unableServers[server]?.atMs ?? -Infinity);
   return Math.max(0, dueInMs, retryInMs);
 }
 
