@@ -5,7 +5,7 @@
 import type { KubeObject, Pod } from '@flotilla/api';
 import { type ApiClient, keyOf, type Replication } from '@flotilla/api-client';
 import { type ControllerTerm, startController } from '@flotilla/api-client/controller';
-import { type Clock, type Logger, type Running, errorMessageOf, silentLogger, sleep } from '@flotilla/base';
+import { type Clock, type Logger, type Running, errorMessageOf, repeat, silentLogger } from '@flotilla/base';
 import { type PerResource, amountsIn, perResource } from '../resources.ts';
 import { podTargetKeys } from '../right-sizing/autoscaler.ts';
 import { oomKilledAtMs } from '../right-sizing/recommender.ts';
@@ -87,7 +87,5 @@ async function setup(term: ControllerTerm): Promise<void> {
   // need.
   await term.waitForSync();
   await startRound();
-  term.tasks.run('rounds', async () => {
-    for (await sleep(clock, roundMs, signal); !signal.aborted; await sleep(clock, roundMs, signal)) await startRound();
-  });
+  term.tasks.run('rounds', () => repeat(startRound, { clock, signal, periodMs: roundMs, initialDelayMs: roundMs }));
 }

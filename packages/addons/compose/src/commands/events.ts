@@ -1,6 +1,14 @@
 /** Implements `flotilla compose events` and `wait`. */
 import { dockerOptionsOf } from '@flotilla/api';
-import { OperatingError, blankControlCharacters, jsonText, sleep, systemClock, unlessAborted } from '@flotilla/base';
+import {
+  type NextRound,
+  OperatingError,
+  blankControlCharacters,
+  jsonText,
+  repeat,
+  systemClock,
+  unlessAborted,
+} from '@flotilla/base';
 import { followState, readState } from '../project/cluster/project-state.ts';
 import { type Run, followRuns, listRuns } from './container/runs.ts';
 import { down } from './down.ts';
@@ -23,8 +31,11 @@ export async function events(session: Session, flags: EventsFlags): Promise<void
   session.group.run('events', () =>
     followRuns(followed, (run) => (isChosen(session, run) ? session.print(formatEvent(run, flags)) : undefined)),
   );
-  while (!session.signal.aborted && systemClock.wallMs() < endMs)
-    await sleep(systemClock, Math.min(60_000, endMs - systemClock.wallMs()), session.signal);
+  const round = (): NextRound => {
+    const leftMs = endMs - systemClock.wallMs();
+    return leftMs > 0 ? { delayMs: Math.min(60_000, leftMs) } : 'stop';
+  };
+  await repeat(round, { clock: systemClock, signal: session.signal, periodMs: 60_000 });
 }
 
 function formatEvent({ service, replicaName: name, pod, exitCode }: Run, { json }: EventsFlags): string {

@@ -11,8 +11,8 @@ import {
   errorCodeOf,
   errorMessageOf,
   readLogLines,
-  sleep,
   systemClock,
+  within,
 } from '@flotilla/base';
 import { type FollowedState, type ProjectState, followState, readState } from '../project/cluster/project-state.ts';
 import { type ServiceReplica, listReplicasOf } from '../project/cluster/replicas.ts';
@@ -83,7 +83,10 @@ export async function logs(session: LogSession, flags: LogsFlags): Promise<void>
     const gone = followed
       .until((now) => !selectedServices(now, selection).some((name) => now.has(name)))
       .then(() => following.drained());
-    await Promise.race([abort, gone, ...(leftMs < 2 ** 31 ? [sleep(systemClock, leftMs, session.group.signal)] : [])]);
+    const ended = Promise.race([abort, gone]);
+    await (leftMs < 2 ** 31
+      ? within(ended, { clock: systemClock, timeoutMs: leftMs, signal: session.group.signal })
+      : ended);
     return;
   }
   for (const source of sourcesIn(state, selection)) await print(source, flags.tail);

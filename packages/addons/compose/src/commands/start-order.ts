@@ -31,9 +31,9 @@ export async function startInOrder(session: Session, project: Project, starts: S
   if (isDryRun(session)) return previewStarts(session, project, starts);
   const { followed, signal, until, start } = starts;
   const goals = new Map<string, Goal>();
-  const turns = new Map<string, Promise<void>>();
+  const visits = new Map<string, Promise<void>>();
   const listTurnsBefore = (name: string, within: Project): readonly Promise<void>[] =>
-    Object.keys(requireService(within, name).depends_on ?? {}).flatMap((other) => turns.get(other) ?? []);
+    Object.keys(requireService(within, name).depends_on ?? {}).flatMap((other) => visits.get(other) ?? []);
 
   async function awaitConditions(name: string): Promise<void> {
     let reported = '';
@@ -51,7 +51,7 @@ export async function startInOrder(session: Session, project: Project, starts: S
       })
       .finally(hide);
   }
-  async function takeTurn(name: string): Promise<void> {
+  async function visitInOrder(name: string): Promise<void> {
     await Promise.allSettled(listTurnsBefore(name, session.project));
     await Promise.all(listTurnsBefore(name, project));
     await awaitConditions(name);
@@ -64,8 +64,8 @@ export async function startInOrder(session: Session, project: Project, starts: S
     goals.set(name, { written: { ...written, spec: { ...written.spec, dependsOn: undefined } }, until, mayExit });
   }
   for (const [name] of inDependencyOrder(session.project))
-    if (name in project.services) turns.set(name, takeTurn(name));
-  await allEnded([...turns.values()]);
+    if (name in project.services) visits.set(name, visitInOrder(name));
+  await allEnded([...visits.values()]);
   await awaitServices(session, goals, { followed, signal });
 }
 

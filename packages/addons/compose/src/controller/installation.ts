@@ -4,7 +4,7 @@
  */
 import { type KubeObject, addonSettings, configMaps, isAddonEnabled, type rbacV1 } from '@flotilla/api';
 import { type ApiClient, isForbidden, isNotFound, setAddons, unlessNotFound } from '@flotilla/api-client';
-import { type Clock, OperatingError, sleep, systemClock } from '@flotilla/base';
+import { type Clock, OperatingError, poll, systemClock } from '@flotilla/base';
 import { stackServices } from '../stack-service/stack-service.ts';
 
 export const electionName = 'flotilla-compose';
@@ -93,17 +93,12 @@ export async function enableCompose(
   enableTimeoutMs = 120_000,
 ): Promise<void> {
   const mayEnable = await enable(client, signal);
-  const deadlineMs = clock.monotonicMs() + (mayEnable ? enableTimeoutMs : 0);
-  while (!(await isServed(client, signal))) {
-    if (clock.monotonicMs() >= deadlineMs) {
-      const advice = mayEnable
-        ? 'it did not start: see `flotilla logs`'
-        : 'ask an administrator to run `flotilla addons enable compose`';
-      throw new OperatingError('ADDON_DISABLED', `the cluster does not run the compose add-on; ${advice}`);
-    }
-    await sleep(clock, 100, signal);
-    signal?.throwIfAborted();
-  }
+  const timeoutMs = mayEnable ? enableTimeoutMs : 0;
+  if (await poll(() => isServed(client, signal), { clock, signal, interval: 100, timeoutMs })) return;
+  const advice = mayEnable
+    ? 'it did not start: see `flotilla logs`'
+    : 'ask an administrator to run `flotilla addons enable compose`';
+  throw new OperatingError('ADDON_DISABLED', `the cluster does not run the compose add-on; ${advice}`);
 }
 
 async function enable(client: ApiClient, signal: AbortSignal | undefined): Promise<boolean> {

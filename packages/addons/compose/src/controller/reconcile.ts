@@ -59,7 +59,7 @@ const planAnnotation = 'compose.flotilla.dev/plan' satisfies Annotation<{
   isPublic: false;
 }>;
 /** The delay before the controller retries a write that the API server rejected. */
-const retryMs = 5_000;
+const rejectedRequeueMs = 5_000;
 
 export function createReconciler(options: ReconcilerOptions): Reconcile {
   const { caches, host, clock } = options;
@@ -87,7 +87,7 @@ export function createReconciler(options: ReconcilerOptions): Reconcile {
     await writeStatus(writer, deepEqual(next, readRolloutState(service)) ? status : { ...service.status, ...next });
     const waitMs = Math.min(
       Math.min(expiresAtMs, removalMs) - clock.wallMs(),
-      writeFailure === undefined ? Infinity : retryMs,
+      writeFailure === undefined ? Infinity : rejectedRequeueMs,
     );
     return Number.isFinite(waitMs) ? { requeueAfterMs: Math.max(0, waitMs) } : undefined;
   };

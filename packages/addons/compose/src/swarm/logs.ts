@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { isFinished } from '@flotilla/api';
 import { type RestConnection, readText } from '@flotilla/api-client/rest';
-import { allEnded, markHandled, errorMessageOf, readLogLines, sleep } from '@flotilla/base';
+import { type NextRound, allEnded, errorMessageOf, markHandled, readLogLines, repeat } from '@flotilla/base';
 import { type Call, namespace } from './engine-api.ts';
 import { findService, listServices } from './services.ts';
 import { type SwarmTask, findTask, listTasks, swarmServiceIdOf } from './tasks.ts';
@@ -34,7 +34,8 @@ export async function streamLogs(call: Call, request: LogRequest): Promise<void>
     .setMaxListeners(0)
     .writeHead(200, { 'content-type': 'application/vnd.docker.multiplexed-stream' })
     .flushHeaders();
-  for (let isFirst = true; isFirst || (follows && !call.signal.aborted); isFirst = false) {
+  let isFirst = true;
+  const round = async (): Promise<NextRound> => {
     for (const task of (await listTasks(call)).filter((one) => one.id === id || one.service?.id === id)) {
       const [container] = task.pod.status?.containerStatuses ?? [];
       const key = `${task.id} ${container?.restartCount}`;
@@ -47,8 +48,10 @@ export async function streamLogs(call: Call, request: LogRequest): Promise<void>
       markHandled(copy);
       copies.set(key, copy);
     }
-    if (follows) await sleep(call.clock, pollMs, call.signal);
-  }
+    isFirst = false;
+    return follows ? undefined : 'stop';
+  };
+  await repeat(round, { clock: call.clock, signal: call.signal, periodMs: pollMs });
   await allEnded([...copies.values()]);
   response.end();
 }

@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { persistentVolumeClaims, secrets, volumePerNodeAnnotation } from '@flotilla/api';
 import { isAlreadyExists, isConflict, unlessNotFound } from '@flotilla/api-client';
-import { isRecord, sleep } from '@flotilla/base';
+import { isRecord, poll } from '@flotilla/base';
 import { findSpecProblems } from '../plan/problems.ts';
 import { isGlobal, isJob } from '../plan/subject.ts';
 import { toObjectName } from '../stack-service/names.ts';
@@ -248,16 +248,15 @@ async function replaceSpec(
  * @returns the status message if the service has failed, `noVerdict` after a timeout, and otherwise undefined
  */
 async function verdictOn({ client, signal, clock }: Call, written: StackService): Promise<string | undefined> {
-  for (
-    const endMs = clock.monotonicMs() + verdictTimeoutMs;
-    clock.monotonicMs() < endMs;
-    await sleep(clock, 50, signal)
-  ) {
-    const { status = {} } = await client.resource(stackServices).get(written.metadata, { signal });
-    if ((status.observedGeneration ?? 0) >= (written.metadata.generation ?? 0))
-      return status.phase === 'Failed' ? status.message : undefined;
-  }
-  return noVerdict;
+  const observed = await poll(
+    async () => {
+      const { status = {} } = await client.resource(stackServices).get(written.metadata, { signal });
+      return (status.observedGeneration ?? 0) >= (written.metadata.generation ?? 0) && status;
+    },
+    { clock, signal, interval: 50, timeoutMs: verdictTimeoutMs },
+  );
+  if (!observed) return noVerdict;
+  return observed.phase === 'Failed' ? observed.message : undefined;
 }
 
 async function remove({ client, signal }: Call, { metadata, spec }: StackService, name: string): Promise<void> {

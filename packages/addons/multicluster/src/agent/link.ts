@@ -10,11 +10,11 @@ import {
   type Clock,
   type Logger,
   OperatingError,
-  errorCodeOf,
   createBackoff,
-  isRecord,
+  errorCodeOf,
   errorMessageOf,
-  sleep,
+  isRecord,
+  retry,
   systemRandomness,
   unlessAborted,
 } from '@flotilla/base';
@@ -56,7 +56,7 @@ const upgradeTimeoutMs = 10_000;
  * The delay before the agent retries after the parent has rejected its token. It retries at all because a parent that
  * is restored from a backup may accept the token again.
  */
-const revokedRetryMs = 30_000;
+const revokedPauseMs = 30_000;
 
 export function createLink({ membership, onVisit, onServers, onProblem, clock, logger, signal }: LinkOptions): Link {
   const events = new EventEmitter().setMaxListeners(0);
@@ -89,7 +89,7 @@ export function createLink({ membership, onVisit, onServers, onProblem, clock, l
     const backoff = createBackoff({ initialMs: 100, maxMs: 2_000 }, systemRandomness);
     const reported = new Map<string, string>();
     let server = servers[Math.floor(systemRandomness.next() * servers.length)] ?? '';
-    for (; !signal.aborted; server = servers[(servers.indexOf(server) + 1) % servers.length] ?? '') {
+    const stayLinked = async (): Promise<never> => {
       try {
         const socket = await openTunnel(server, membership, signal);
         logger.info('connected to the parent', { server });
@@ -99,16 +99,21 @@ export function createLink({ membership, onVisit, onServers, onProblem, clock, l
         await stayAt(server, socket);
         throw new Error('the tunnel has closed');
       } catch (error) {
-        if (signal.aborted) break;
+        if (signal.aborted) throw error;
         const reason = errorMessageOf(error);
         if (reported.get(server) !== reason) {
           reported.set(server, reason);
           logger.warn('no link to the parent', { server, reason });
           onProblem?.(`no link to the parent at ${server}: ${reason}`);
         }
-        await sleep(clock, errorCodeOf(error) === 'TOKEN_REJECTED' ? revokedRetryMs : backoff.nextMs(), signal);
+        server = servers[(servers.indexOf(server) + 1) % servers.length] ?? '';
+        throw error;
       }
-    }
+    };
+    const delayAfter = (error: unknown): number =>
+      errorCodeOf(error) === 'TOKEN_REJECTED' ? revokedPauseMs : backoff.nextMs();
+    // Only the abort ends the attempts.
+    await retry(stayLinked, { clock, signal, delayAfter }).catch(() => undefined);
     onProblem?.(undefined);
   };
 

@@ -15,7 +15,7 @@ import {
 } from '@flotilla/api';
 import { type ApiClient, type KubeconfigOptions, type ObjectName, isConflict } from '@flotilla/api-client';
 import { openRestConnection } from '@flotilla/api-client/rest';
-import { type Clock, type Logger, OperatingError, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, OperatingError, repeat } from '@flotilla/base';
 import { readJson } from '../clusters/json-http.ts';
 import { type ClusterReport, managedClusters, maxNodeLabels } from '../clusters/kinds.ts';
 import { commonNodeLabels } from './node-labels.ts';
@@ -53,27 +53,25 @@ export async function runReporter({
       });
   };
   let last: { readonly report: ClusterReport; readonly atMs: number } | undefined;
-  for (; !signal.aborted; await sleep(clock, collectMs, signal)) {
-    try {
-      const { items } = await child.resource(nodes).list({ resourceVersion: '0', signal });
-      const labels = commonNodeLabels(items);
-      const nodeLabels = labels.length === 0 ? undefined : labels.slice(0, maxNodeLabels);
-      const report = { ...capacityOf(items), nodeLabels, ...(access && (await readClusterVersion(access, signal))) };
-      const atMs = clock.monotonicMs();
-      if (last && deepEqual(report, last.report) && atMs - last.atMs < reportMs) continue;
-      const status = {
-        ...report,
-        heartbeatFrequencySeconds: reportMs / 1_000,
-        lastObservedTime: timestamp(clock.wallMs()),
-      };
-      await send(status);
-      if (labels.length > maxNodeLabels)
-        logger.warn('too many node labels to report to the parent', { firstOmitted: labels[maxNodeLabels] });
-      last = { report, atMs };
-    } catch (error) {
-      if (!signal.aborted) logger.warn('failed to report the status to the parent', { reason: errorMessageOf(error) });
-    }
-  }
+  const warning = { logger, message: 'failed to report the status to the parent' };
+  const round = async (): Promise<void> => {
+    const { items } = await child.resource(nodes).list({ resourceVersion: '0', signal });
+    const labels = commonNodeLabels(items);
+    const nodeLabels = labels.length === 0 ? undefined : labels.slice(0, maxNodeLabels);
+    const report = { ...capacityOf(items), nodeLabels, ...(access && (await readClusterVersion(access, signal))) };
+    const atMs = clock.monotonicMs();
+    if (last && deepEqual(report, last.report) && atMs - last.atMs < reportMs) return;
+    const status = {
+      ...report,
+      heartbeatFrequencySeconds: reportMs / 1_000,
+      lastObservedTime: timestamp(clock.wallMs()),
+    };
+    await send(status);
+    if (labels.length > maxNodeLabels)
+      logger.warn('too many node labels to report to the parent', { firstOmitted: labels[maxNodeLabels] });
+    last = { report, atMs };
+  };
+  await repeat(round, { clock, signal, periodMs: collectMs, warning });
 }
 
 function capacityOf(all: readonly Node[]): ClusterReport {

@@ -6,10 +6,9 @@
 import { createHash } from 'node:crypto';
 import { badRequest, deepEqual, forbidden, secrets } from '@flotilla/api';
 import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
-import { isRecord, shellWord } from '@flotilla/base';
+import { OperatingError, isRecord, poll, shellWord, systemClock } from '@flotilla/base';
 import { type ClusterRegistrationRequest, registrationRequests } from '../clusters/kinds.ts';
 import { childrenNamespace, requestName, secretHashAnnotation } from '../clusters/names.ts';
-import { pollUntil } from '../clusters/poll.ts';
 
 /**
  * Registers a child cluster, waits for approval, and returns the child's dedicated namespace and token.
@@ -52,5 +51,8 @@ export async function registerChildCluster(
     ];
     return token === undefined ? undefined : { namespace, token: Buffer.from(token, 'base64').toString() };
   };
-  return await pollUntil("the parent's controllers", credential, { signal });
+  const interval = { initialMs: 20, maxMs: 500 };
+  const issued = await poll(credential, { clock: systemClock, signal, interval, timeoutMs: 120_000 });
+  if (issued) return issued;
+  throw new OperatingError('TIMEOUT', "timed out waiting for the parent's controllers");
 }

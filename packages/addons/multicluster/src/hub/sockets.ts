@@ -11,7 +11,7 @@ import {
   createWorkQueue,
   runWorkers,
 } from '@flotilla/api-client';
-import { type Clock, type Logger, type TaskGroup, sleep } from '@flotilla/base';
+import { type Clock, type Logger, type TaskGroup, repeat, sleep } from '@flotilla/base';
 import { type ClusterRegistrationRequest, managedClusters, registrationRequests } from '../clusters/kinds.ts';
 import { childrenNamespace, proxiesApi, socketPath } from '../clusters/names.ts';
 import {
@@ -88,11 +88,12 @@ export function startSockets({ client, access, identity, clock, logger }: Socket
   };
   group.run('presence', (signal) => runWorkers(publications, { workers: 1, reconcile: publish, signal, logger }));
   group.run('heartbeats', async (signal) => {
-    for (; !signal.aborted; await sleep(clock, heartbeatMs, signal)) {
+    const round = (): void => {
       const servers = hubs.servers();
       for (const tunnel of tunnels.values()) tunnel.beat(servers);
       changed();
-    }
+    };
+    await repeat(round, { clock, signal, periodMs: heartbeatMs });
     for (const part of [publications, ...tunnels.values(), ...peers.values()]) part.close();
   });
 

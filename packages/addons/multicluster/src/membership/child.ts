@@ -5,10 +5,9 @@
 import { createHmac, randomBytes, randomUUID } from 'node:crypto';
 import { clusterRoleBindings, clusterRoles, isReason, namespaces, secrets } from '@flotilla/api';
 import { type ApiClient, createApiClient, isUnreachable, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf, isRecord, poll, systemClock } from '@flotilla/base';
 import { managedClusters, readyConditionOf } from '../clusters/kinds.ts';
 import { proxiesApi, systemNamespace, visitorPrefix } from '../clusters/names.ts';
-import { pollUntil } from '../clusters/poll.ts';
 import { type ParentAccess, accessAt, parseInvitation } from './invitation.ts';
 import { type Membership, toMembership, membershipSecret, readFields, writeFields } from './membership.ts';
 
@@ -102,14 +101,16 @@ async function setAdminRole(child: ApiClient, role: string | undefined): Promise
  * @throws OperatingError `TIMEOUT` if the agent does not connect in time, or `PARENT_UNREACHABLE` if no parent server
  *   can be reached
  */
-export async function untilConnected(membership: Membership, signal: AbortSignal, timeoutMs?: number): Promise<void> {
-  await askParent(membership, (parent) => {
+export async function untilConnected(membership: Membership, signal: AbortSignal, timeoutMs = 120_000): Promise<void> {
+  await askParent(membership, async (parent) => {
     const isReady = async () =>
       readyConditionOf(await parent.resource(managedClusters).get(membership))?.status === 'True';
-    return pollUntil("the agent to connect: see `flotilla status` and the cluster's logs", isReady, {
-      signal,
-      timeoutMs,
-    });
+    // A child may read its ManagedCluster, but not watch it.
+    if (await poll(isReady, { clock: systemClock, signal, interval: { initialMs: 20, maxMs: 500 }, timeoutMs })) return;
+    throw new OperatingError(
+      'TIMEOUT',
+      "timed out waiting for the agent to connect: see `flotilla status` and the cluster's logs",
+    );
   });
 }
 

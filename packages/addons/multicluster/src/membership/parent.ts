@@ -4,23 +4,26 @@
  */
 import { apiServiceName, apiServices, findAvailableCondition } from '@flotilla/api';
 import { type ApiClient, setAddons, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, poll, systemClock } from '@flotilla/base';
 import { type ManagedCluster, managedClusters, registrationRequests } from '../clusters/kinds.ts';
 import { hubApis, parentAddon, proxiesApi, requestName } from '../clusters/names.ts';
-import { pollUntil } from '../clusters/poll.ts';
+
+const checks = { clock: systemClock, interval: { initialMs: 20, maxMs: 500 } };
+const timedOut = (step: string): OperatingError =>
+  new OperatingError('TIMEOUT', `timed out waiting for the ${parentAddon} add-on to ${step}: see \`flotilla status\``);
 
 /**
  * Enables the multicluster add-on, and waits until its APIs are available so that child clusters can join.
  * @throws OperatingError `TIMEOUT` if the add-on does not start in time
  */
-export async function enableParent(admin: ApiClient, signal?: AbortSignal, timeoutMs?: number): Promise<void> {
+export async function enableParent(admin: ApiClient, signal?: AbortSignal, timeoutMs = 120_000): Promise<void> {
   await setAddons(admin, [parentAddon], 'enabled');
   for (const name of hubApis.map(apiServiceName)) {
     const isAvailable = async () => {
       const api = await unlessNotFound(admin.resource(apiServices).get({ name }));
       return api && findAvailableCondition(api)?.status === 'True';
     };
-    await pollUntil(`the ${parentAddon} add-on to start: see \`flotilla status\``, isAvailable, { signal, timeoutMs });
+    if (!(await poll(isAvailable, { ...checks, signal, timeoutMs }))) throw timedOut('start');
   }
 }
 
@@ -64,14 +67,11 @@ export async function removeChild(
   admin: ApiClient,
   name: string,
   signal?: AbortSignal,
-  timeoutMs?: number,
+  timeoutMs = 120_000,
 ): Promise<void> {
   const { metadata, spec } = await findChild(admin, name);
   await admin.resource(managedClusters).delete(metadata);
   const request = { name: requestName(spec.clusterId) };
   const isGone = async () => !(await unlessNotFound(admin.resource(registrationRequests).get(request)));
-  await pollUntil(`the ${parentAddon} add-on to revoke the credential: see \`flotilla status\``, isGone, {
-    signal,
-    timeoutMs,
-  });
+  if (!(await poll(isGone, { ...checks, signal, timeoutMs }))) throw timedOut('revoke the credential');
 }

@@ -8,7 +8,7 @@
  */
 import type { Duplex } from 'node:stream';
 import { tooManyRequests } from '@flotilla/api';
-import { type Clock, isHostAndPort, sleep } from '@flotilla/base';
+import { type Clock, isHostAndPort, repeat } from '@flotilla/base';
 import { createMultiplexer } from './multiplexer.ts';
 
 export const tunnelProtocol = 'flotilla-tunnel.v1';
@@ -78,6 +78,6 @@ export async function runAgentEnd(
   let missed = 0;
   socket.on('data', () => (missed = 0)).once('close', () => closed.abort());
   const ended = AbortSignal.any([signal, closed.signal]);
-  while (!ended.aborted && missed++ < maxMissed) await sleep(clock, heartbeatMs, ended);
+  await repeat(() => (missed++ < maxMissed ? undefined : 'stop'), { clock, signal: ended, periodMs: heartbeatMs });
   socket.destroy();
 }

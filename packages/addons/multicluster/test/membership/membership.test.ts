@@ -16,12 +16,10 @@ import {
   unauthorized,
 } from '@flotilla/api';
 import { type ApiClient, clientOver, createMemoryServer, unlessNotFound } from '@flotilla/api-client';
-import { createManualClock } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import * as addon from '@flotilla/multicluster';
 import t, { type Test } from 'tap';
 import { readJson, sendJson } from '../../dist/clusters/json-http.js';
-import { pollUntil } from '../../dist/clusters/poll.js';
 import { decodeMembershipFields, toMembership } from '../../dist/membership/membership.js';
 import { merge } from '../support/fleet.ts';
 import { parentKinds } from '../support/parent-kinds.ts';
@@ -332,17 +330,14 @@ t.test("removeChild waits until the child's ClusterRegistrationRequest is delete
   t.strictSame([reads, await addon.listChildren(client)], [2, []]);
 });
 
-t.test('pollUntil polls at least twice a second, and fails after two minutes or when it is aborted', async (t) => {
-  const clock = createManualClock();
-  const readsAtMs: number[] = [];
-  const read = async (): Promise<undefined> => void readsAtMs.push(clock.monotonicMs());
-  const timedOut = t.rejects(pollUntil('the agent', read, { signal: undefined, clock }), {
+t.test('the waits for the add-on and for the agent fail when their time is up, or when they are aborted', async (t) => {
+  const { client, membership } = await startParent(t);
+  await addCluster(client, shop);
+  await t.rejects(addon.untilConnected(membership, signal, 0), {
     code: 'TIMEOUT',
-    message: 'timed out waiting for the agent',
+    message: /^timed out waiting for the agent to connect/,
   });
-  await clock.advance(121_000).then(() => timedOut);
-  t.strictSame([readsAtMs.slice(0, 7), readsAtMs.at(-1)], [[0, 20, 60, 140, 300, 620, 1120], 119_620]);
-  await t.rejects(pollUntil('the agent', read, { signal: AbortSignal.abort(new Error('interrupted')), clock }), {
-    message: 'interrupted',
-  });
+  const admin = createMemoryServer().client();
+  await t.rejects(addon.enableParent(admin, signal, 0), { code: 'TIMEOUT', message: /add-on to start/ });
+  await t.rejects(addon.enableParent(admin, AbortSignal.abort(new Error('interrupted'))), { message: 'interrupted' });
 });

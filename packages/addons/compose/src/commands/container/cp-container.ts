@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { posix } from 'node:path';
 import { PassThrough, type Readable } from 'node:stream';
 import { type Pod, pods } from '@flotilla/api';
-import { errorCodeOf, markHandled, readBytes, sleep, systemClock } from '@flotilla/base';
+import { errorCodeOf, markHandled, poll, readBytes, systemClock } from '@flotilla/base';
 import { type ServiceState } from '../../project/cluster/project-state.ts';
 import { buildFilesPod, releaseFiles } from '../../project/cluster/file-access.ts';
 import { runInPod } from './exec.ts';
@@ -252,13 +252,16 @@ async function startFilesPod(session: Session, service: ServiceState, wanted: Po
     () => `the pod for the stopped service's files has not started (${stateOf(pod).waiting?.message ?? 'Pending'})`,
   );
   try {
-    for (;;) {
-      const { running, terminated, waiting } = stateOf(pod);
-      if (running || terminated || pod.status?.phase === 'Failed' || /Err|Invalid/.test(waiting?.reason ?? ''))
-        return pod;
-      await sleep(systemClock, pollMs, signal);
-      pod = await api.resource(pods).get(pod.metadata, { signal });
-    }
+    return await poll(
+      async () => {
+        pod = await api.resource(pods).get(pod.metadata, { signal });
+        const { running, terminated, waiting } = stateOf(pod);
+        const isSettled =
+          running || terminated || pod.status?.phase === 'Failed' || /Err|Invalid/.test(waiting?.reason ?? '');
+        return isSettled ? pod : undefined;
+      },
+      { clock: systemClock, signal, interval: pollMs },
+    );
   } finally {
     hide?.();
   }

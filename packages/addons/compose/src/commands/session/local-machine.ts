@@ -5,7 +5,7 @@
 import { createSocket } from 'node:dgram';
 import { createServer, isIPv6 } from 'node:net';
 import { ulimitNames } from '@flotilla/api';
-import { OperatingError, errorCodeOf, sleep, systemClock } from '@flotilla/base';
+import { OperatingError, errorCodeOf, poll, systemClock } from '@flotilla/base';
 import type { PublishedPort, StackService } from '../../index.ts';
 import { type FollowedState, type ProjectState, type ServiceState } from '../../project/cluster/project-state.ts';
 import { type Project, withServices } from '../../project/loader/project.ts';
@@ -174,11 +174,10 @@ export async function checkLocalPorts(services: Services, before: ProjectState):
     };
     const rival = planned.find((other) => (other.service !== one.service || other.host !== one.host) && isSame(other));
     if (rival) throw refusal(`is also published by service ${rival.service}: publish another one`);
-    while (one.protocol !== 'SCTP' && !held.some(isSame) && (await isInUse(one))) {
-      if (systemClock.monotonicMs() > deadlineMs)
-        throw refusal('is in use on this machine: free it, or publish another one');
-      await sleep(systemClock, releasePollMs);
-    }
+    if (one.protocol === 'SCTP' || held.some(isSame)) continue;
+    const checks = { clock: systemClock, interval: releasePollMs, timeoutMs: deadlineMs - systemClock.monotonicMs() };
+    if (!(await poll(async () => !(await isInUse(one)), checks)))
+      throw refusal('is in use on this machine: free it, or publish another one');
   }
 }
 
@@ -194,17 +193,18 @@ export async function withPortsReleased<T>(
   const before = followed.current();
   const result = await end();
   if (!isLocal) return result;
-  const deadlineMs = systemClock.monotonicMs() + releaseTimeoutMs;
   let open = (await listHeldPorts(before)).filter(({ protocol }) => protocol !== 'SCTP');
   const hide = waits?.show(() => `the cluster has not closed port ${open[0]?.port}`);
-  while (open.length > 0 && systemClock.monotonicMs() < deadlineMs) {
+  const areClosed = async (): Promise<boolean> => {
     // Stop waiting for ports that a service holds again, because another command may have restarted the service.
     const held = await listHeldPorts(followed.current());
     const left: LocalPort[] = [];
     for (const one of open) if (!held.some((other) => collide(one, other)) && (await isInUse(one))) left.push(one);
     open = left;
-    if (open.length > 0) await sleep(systemClock, releasePollMs);
-  }
+    return open.length === 0;
+  };
+  if (open.length > 0)
+    await poll(areClosed, { clock: systemClock, interval: releasePollMs, timeoutMs: releaseTimeoutMs });
   hide?.();
   for (const { port, service } of open)
     report(`warning: port ${port} of service ${service} is still in use on this machine`);

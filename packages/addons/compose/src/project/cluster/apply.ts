@@ -10,7 +10,7 @@ import {
   secrets,
 } from '@flotilla/api';
 import { type ResourceType, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
-import { type Clock, OperatingError, errorCodeOf, sleep, systemClock, shellWord } from '@flotilla/base';
+import { type Clock, OperatingError, errorCodeOf, poll, shellWord, systemClock } from '@flotilla/base';
 import { type Dependency, type StackService, type Task, stackServices } from '../../stack-service/stack-service.ts';
 import type { Project } from '../loader/project.ts';
 import { type External, projectLabel } from '../translation/context.ts';
@@ -55,7 +55,7 @@ const restartAnnotation = 'compose.flotilla.dev/restart' satisfies Annotation<{
 }>;
 
 const pollMs = 200;
-const terminationPolls = 150;
+const terminationTimeoutMs = 30_000;
 
 export interface ApplyOptions {
   readonly project: Project;
@@ -92,19 +92,21 @@ export async function applyProject(
   const { state, services } = await planAndCheck(site, translation, options);
   const createIfAbsent = async (type: ResourceType, object: KubeObject): Promise<void> => {
     const resource = api.resource(type);
-    let found = await unlessNotFound(resource.get(object.metadata));
     // If the object is terminating, wait until it is deleted before creating it again. For example, a
     // PersistentVolumeClaim still exists for a moment after `down -v`.
-    for (let polls = 0; found && isTerminating(found); polls++) {
-      if (polls === terminationPolls)
-        throw new OperatingError(
-          'COMPOSE_BUSY',
-          `${type.kind} ${found.metadata.name} is being deleted: try again when it is gone`,
-        );
-      await sleep(options.clock ?? systemClock, pollMs);
-      found = await unlessNotFound(resource.get(object.metadata));
-    }
-    if (found) return;
+    const state = await poll(
+      async () => {
+        const found = await unlessNotFound(resource.get(object.metadata));
+        return found ? !isTerminating(found) && 'present' : 'absent';
+      },
+      { clock: options.clock ?? systemClock, interval: pollMs, timeoutMs: terminationTimeoutMs },
+    );
+    if (state === undefined)
+      throw new OperatingError(
+        'COMPOSE_BUSY',
+        `${type.kind} ${object.metadata.name} is being deleted: try again when it is gone`,
+      );
+    if (state === 'present') return;
     await resource.create(object).catch((error: unknown) => {
       if (!isAlreadyExists(error)) throw error;
     });

@@ -15,7 +15,7 @@ import {
   pods,
 } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, sleep, systemClock } from '@flotilla/base';
+import { OperatingError, poll, systemClock } from '@flotilla/base';
 import { buildPodTemplate } from '../../plan/pod-template.ts';
 import { isGlobal } from '../../plan/subject.ts';
 import { slotLabel } from '../../stack-service/names.ts';
@@ -125,10 +125,12 @@ export function isAtRest({ object, pods: own }: ServiceState): boolean {
 /** Deletes the temporary file access pods of a service, and waits until they no longer exist. */
 export async function releaseFiles({ api, namespace }: Site, { metadata }: StackService): Promise<void> {
   const resource = api.resource(pods);
-  const list = async () =>
-    (await resource.list({ namespace, labelSelector: `${filesOfLabel}=${metadata.name}` })).items;
-  for (let left = await list(); left.length > 0; left = await list()) {
-    for (const pod of left) if (!pod.metadata.deletionTimestamp) await unlessNotFound(resource.delete(pod.metadata));
-    await sleep(systemClock, pollMs);
-  }
+  await poll(
+    async () => {
+      const { items } = await resource.list({ namespace, labelSelector: `${filesOfLabel}=${metadata.name}` });
+      for (const pod of items) if (!pod.metadata.deletionTimestamp) await unlessNotFound(resource.delete(pod.metadata));
+      return items.length === 0;
+    },
+    { clock: systemClock, interval: pollMs },
+  );
 }

@@ -4,7 +4,7 @@
  */
 import { type Container, type DockerOptions, type Pod, type PodSpec, encodeDockerOptions, pods } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, sleep, systemClock } from '@flotilla/base';
+import { OperatingError, poll, systemClock } from '@flotilla/base';
 import type { Site } from './project-state.ts';
 
 interface InertPod {
@@ -62,12 +62,14 @@ export async function withInertPod<T>(
   });
   const deadlineMs = systemClock.monotonicMs() + nodeTimeoutMs;
   try {
-    for (let pollMs = 5; !isSettled(pod); pollMs = Math.min(2 * pollMs, pollMaxMs)) {
-      if (!pod.status?.startTime && systemClock.monotonicMs() > deadlineMs)
-        throw new OperatingError('NODE_UNAVAILABLE', 'the node does not answer: see `flotilla status`');
-      await sleep(systemClock, pollMs, signal);
+    const check = async (): Promise<boolean> => {
       pod = await resource.get(pod.metadata, { signal });
-    }
+      if (isSettled(pod)) return true;
+      if (pod.status?.startTime || systemClock.monotonicMs() <= deadlineMs) return false;
+      throw new OperatingError('NODE_UNAVAILABLE', 'the node does not answer: see `flotilla status`');
+    };
+    if (!isSettled(pod))
+      await poll(check, { clock: systemClock, signal, interval: { initialMs: 5, maxMs: pollMaxMs } });
     return await use(pod);
   } finally {
     await unlessNotFound(resource.delete(pod.metadata, { gracePeriodSeconds: 0 }));

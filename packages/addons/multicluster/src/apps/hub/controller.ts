@@ -106,9 +106,9 @@ function onePerNamespace(
     const line = lines.get(namespace) ?? [];
     lines.set(namespace, line);
     const place = line.findLastIndex((other) => other.priority >= priority) + 1;
-    const turn = new Promise<void>((start) => line.splice(place, 0, { priority, start }));
+    const started = new Promise<void>((start) => line.splice(place, 0, { priority, start }));
     if (isIdle) await startNext(namespace, signal);
-    await turn;
+    await started;
     try {
       return signal.aborted ? undefined : await reconcile(key, signal);
     } finally {
