@@ -91,8 +91,8 @@ const tuneEverything = (version?: string): string => `
   v8.setFlagsFromString = (flag) => (console.log(flag), setFlagsFromString(flag));
   syncBuiltinESMExports();
   Object.defineProperty(process.versions, 'v8', { value: ${JSON.stringify(version)} ?? process.versions.v8 });
-  for (process.env.FLOTILLA_OPTIMIZE_LATE of ['', '1'])
-    for (const [name, tune] of Object.entries(await import(${JSON.stringify(engine)}))) if (name.startsWith('tuneFor')) tune();`;
+  process.env.FLOTILLA_OPTIMIZE_LATE = '1';
+  for (const [name, tune] of Object.entries(await import(${JSON.stringify(engine)}))) if (/^(tuneFor|optimizeLate)/.test(name)) tune();`;
 
 t.test('each supported Node release recognizes all the V8 flags that Flotilla sets', async (t) => {
   const brought = ['22', '24', '26'].map((release) =>

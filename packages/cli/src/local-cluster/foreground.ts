@@ -17,7 +17,7 @@ import {
 } from '@flotilla/base';
 import { nodeCopyVariable } from '@flotilla/base/child-process';
 import { prepareStateDirectory, readRunning } from '@flotilla/cluster';
-import { tuneForSupervisor } from '@flotilla/base/daemon';
+import { optimizeLateIfAsked, tuneForSupervisor } from '@flotilla/base/daemon';
 import { saveCodeCache } from '@flotilla/base/program';
 import {
   AlreadyUpError,
@@ -304,6 +304,7 @@ async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> 
   saveCodeCache();
   const { runLiveView } = await import('../view/live-view.ts');
   if (processes().some(({ component, pid }) => component === 'apiserver' && pid !== process.pid)) tuneForSupervisor();
+  optimizeLateIfAsked();
   const frame = () => ({
     cluster: name,
     footer: [...warnings, ...urls().slice(0, maxUrlsInSight), dashboard, logs, 'In another terminal:', ...steps],

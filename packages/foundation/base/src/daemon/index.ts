@@ -24,6 +24,7 @@ export { type Acceptor, acceptFromSupervisor } from './hand-over.ts';
 export {
   hostEnvironment,
   sizedEnvironment,
+  optimizeLateIfAsked,
   tuneForBackup,
   tuneForKubelet,
   tuneForScheduler,

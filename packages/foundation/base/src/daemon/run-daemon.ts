@@ -13,6 +13,7 @@ import { saveCodeCache } from '../program/bundle.ts';
 import { type DaemonInput, type Daemon, type StartedDaemon, startDaemon } from './daemon.ts';
 import { acceptFromSupervisor } from './hand-over.ts';
 import { optionsFlag, tellSupervisor } from './supervised-process.ts';
+import { optimizeLateIfAsked } from './v8-flags.ts';
 
 /**
  * How long a daemon may take to close. After that the process exits anyway, because there may be no supervisor to kill
@@ -115,6 +116,7 @@ async function serve(
     await Promise.race([notifySystemd(), stopped]);
     saveCodeCache();
     tuneProcess?.();
+    optimizeLateIfAsked();
     return await stopped;
   }
   // The daemon never became ready. Wait briefly for `stopped`, because its error is more informative than the readiness

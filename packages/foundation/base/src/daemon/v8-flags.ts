@@ -71,18 +71,17 @@ const clusterVariable = 'FLOTILLA_IN_CLUSTER';
 const compilerNiceness = 10;
 
 /**
- * Returns true, and makes TurboFan wait about 15 times as long as usual, if `FLOTILLA_OPTIMIZE_LATE` is set. The test
+ * Makes TurboFan wait about 15 times as long as usual if `FLOTILLA_OPTIMIZE_LATE` is set. The test
  * runner sets it, because a daemon that lives for seconds spends more on the compiler than optimized code saves.
  */
-function optimizeLateIfAsked(): boolean {
-  if (!process.env['FLOTILLA_OPTIMIZE_LATE']) return false;
+export function optimizeLateIfAsked(): void {
+  if (!process.env['FLOTILLA_OPTIMIZE_LATE']) return;
   setFlags(v8Major < 12 ? '--interrupt-budget=1000000' : '--invocation-count-for-turbofan=45000');
-  return true;
 }
 
 /** Applies the V8 settings shared by all processes that serve requests. */
 function tuneForLatency(): void {
-  if (!optimizeLateIfAsked() && v8Major < 12) setFlags(...earlyTurbofan);
+  if (v8Major < 12) setFlags(...earlyTurbofan);
   if (lowerV8ThreadPriority()) setFlags('--no-parallel-scavenge');
 }
 
@@ -218,7 +217,6 @@ function youngGeneration(): { readonly used: number; readonly capacity: number }
  * generation is collected at a quarter of that amount.
  */
 export function tuneForKubelet(): void {
-  optimizeLateIfAsked();
   setFlags('--optimize-for-size', '--semi-space-growth-factor=1', '--incremental-marking-soft-trigger=25');
 }
 
