@@ -165,7 +165,7 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
       return unanswered.length === 0 || ++tries === triesMax || flushing.signal.aborted;
     };
     // A flush ends the pause, and the writes then get one last attempt.
-    await poll(writeAll, { clock, interval: writeBackoff, wakeSignal: flushing.signal });
+    await poll(writeAll, { clock, interval: writeBackoff, wakeSignals: [flushing.signal] });
   };
   const drain = async (): Promise<void> => {
     while (waiting.size > 0) {

@@ -110,3 +110,12 @@ t.test('within returns the result of work that ends in time, and otherwise undef
   await clock.advance(10);
   t.equal(await late, undefined);
 });
+
+t.test('a wake signal ends the pause, and leaves the outcome to the next attempt', async (t) => {
+  const { step, clock, stop, calledAtMs } = scripted([down, 'done']);
+  const result = retry(step, { clock, backoff: 1000, wakeSignals: [undefined, stop.signal] });
+  await clock.advance(5);
+  stop.abort();
+  t.equal(await result, 'done');
+  t.strictSame(calledAtMs, [0, 5]);
+});

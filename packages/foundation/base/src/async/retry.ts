@@ -15,7 +15,7 @@ export type Delays = number | BackoffOptions;
 
 /** The warning for a failed attempt. It is logged again only if the reason changes, or after a success. */
 export interface FailureWarning {
-  readonly logger: Logger;
+  readonly logger: Pick<Logger, 'warn'>;
   readonly message: string;
   readonly fields?: LogFields;
 }
@@ -23,6 +23,8 @@ export interface FailureWarning {
 interface LoopOptions {
   readonly clock: Clock;
   readonly signal?: AbortSignal | undefined;
+  /** Once one of these is aborted, the loop makes no more pauses, and its next attempt must end it. */
+  readonly wakeSignals?: readonly (AbortSignal | undefined)[];
   /** The source of a backoff's jitter. Default: the system's. */
   readonly randomness?: Randomness | undefined;
 }
@@ -64,7 +66,7 @@ export async function retry<T>(attempt: (number: number) => Promise<T> | T, opti
       signal?.throwIfAborted();
       failures.failed(error);
       options.onRetry?.(error, number);
-      await sleep(clock, Math.min(options.delayAfter?.(error) ?? backoff.nextMs(), leftMs), signal);
+      await pause(Math.min(options.delayAfter?.(error) ?? backoff.nextMs(), leftMs), options);
     }
   }
 }
@@ -72,8 +74,6 @@ export async function retry<T>(attempt: (number: number) => Promise<T> | T, opti
 export interface PollOptions extends LoopOptions {
   /** The delays between checks. */
   readonly interval: Delays;
-  /** Once this signal is aborted, no pause is made before a check. */
-  readonly wakeSignal?: AbortSignal | undefined;
   /** Default: no limit. */
   readonly timeoutMs?: number | undefined;
 }
@@ -96,7 +96,7 @@ export async function poll<T>(check: PollCheck<T>, options: PollOptions): Promis
     if (result !== undefined && result !== false) return result;
     const leftMs = deadlineMs - clock.monotonicMs();
     if (leftMs <= 0) return undefined;
-    await sleep(clock, Math.min(intervals.nextMs(), leftMs), signal, options.wakeSignal);
+    await pause(Math.min(intervals.nextMs(), leftMs), options);
   }
 }
 
@@ -132,11 +132,11 @@ export type NextRound = { readonly delayMs: number } | 'stop' | undefined | void
 
 /** Runs `round` again and again. Resolves when the signal is aborted or a round returns `stop`. */
 export async function repeat(round: () => Promise<NextRound> | NextRound, options: RepeatOptions): Promise<void> {
-  const { clock, signal, periodMs, initialDelayMs, wakeup, warning } = options;
+  const { signal, periodMs, initialDelayMs, wakeup, warning } = options;
   const backoff = toBackoff(options.backoff ?? periodMs, options);
   const failures = failureLog(warning);
   const isAborted = (): boolean => signal?.aborted === true;
-  if (initialDelayMs !== undefined) await sleep(clock, initialDelayMs, signal, wakeup?.arm());
+  if (initialDelayMs !== undefined) await pause(initialDelayMs, options, wakeup?.arm());
   while (!isAborted()) {
     const woken = wakeup?.arm();
     let delayMs: number;
@@ -152,7 +152,7 @@ export async function repeat(round: () => Promise<NextRound> | NextRound, option
       failures.failed(error);
       delayMs = backoff.nextMs();
     }
-    await sleep(clock, delayMs, signal, woken);
+    await pause(delayMs, options, woken);
   }
 }
 
@@ -174,6 +174,10 @@ export async function within<T>(work: Promise<T>, { clock, timeoutMs, signal }: 
   } finally {
     ended.abort();
   }
+}
+
+function pause(delayMs: number, { clock, signal, wakeSignals = [] }: LoopOptions, woken?: AbortSignal): Promise<void> {
+  return sleep(clock, delayMs, signal, woken, ...wakeSignals);
 }
 
 function toBackoff(delays: Delays, { randomness = systemRandomness }: LoopOptions): Backoff {

@@ -59,6 +59,7 @@ async function join(flags: StoreOptionValues, { logger, signal }: Opening): Prom
   return retry(attempt, {
     clock: systemClock,
     backoff: 500,
+    wakeSignals: [signal],
     retries: (error) => errorCodeOf(error) === 'JOIN_FAILED',
     warning: { logger, message: 'waiting to join the store', fields: { remedy } },
   });
