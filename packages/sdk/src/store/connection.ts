@@ -1,5 +1,5 @@
 /** The state that all objects of one client share. */
-import { type Clock, type Logger, sleep } from '@flotilla/base';
+import { type Clock, type Logger, retry } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/store-client';
 import type { Session } from './api.ts';
 import type { Connectivity } from './connectivity.ts';
@@ -37,21 +37,23 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
  * Repeats `attempt` while it fails with an outage or an unknown outcome, so it must be safe to apply twice.
  * @throws the reason of `signal` once that is aborted
  */
-export async function throughOutages<R>(
+export function throughOutages<R>(
   { clock, closed }: Connection,
   signal: AbortSignal,
   attempt: () => Promise<R>,
 ): Promise<R> {
-  for (;;) {
+  const unlessStopped = async (): Promise<R> => {
     for (const stop of [closed, signal]) stop.throwIfAborted();
-    try {
-      return await attempt();
-    } catch (error) {
+    return await attempt().catch((error: unknown) => {
       signal.throwIfAborted();
-      if (!isOutage(error) && !isStoreError(error, 'ETCD_UNKNOWN_OUTCOME')) throw error;
-    }
-    await sleep(clock, retryPauseMs, closed, signal);
-  }
+      throw error;
+    });
+  };
+  const retries = (error: unknown): boolean =>
+    error !== closed.reason &&
+    error !== signal.reason &&
+    (isOutage(error) || isStoreError(error, 'ETCD_UNKNOWN_OUTCOME'));
+  return retry(unlessStopped, { clock, wakeSignals: [closed, signal], backoff: retryPauseMs, retries });
 }
 
 /** Returns a function that gives each client its own result of `create`. */

@@ -44,7 +44,7 @@ export async function joinQueue(
 }
 
 /** @throws the reason why the session has ended */
-export async function waitForTurn(connection: Connection, place: Place): Promise<void> {
+export async function waitUntilFirst(connection: Connection, place: Place): Promise<void> {
   for (let { ahead } = place; ahead; ahead = await findAhead(connection, place)) {
     await untilDeleted(connection, ahead, place.own.session.signal);
   }

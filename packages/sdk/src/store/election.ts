@@ -1,5 +1,5 @@
 /** Runs a leader's work term after term, and tells other clients who leads. */
-import { decodeUtf8, sleep } from '@flotilla/base';
+import { decodeUtf8, poll } from '@flotilla/base';
 import type { Cancelable, Leader } from './api.ts';
 import { type Connection, onAbort, retryPauseMs } from './connection.ts';
 import { checkOptions, isInterruption, isOutage, isStoreError } from './errors.ts';
@@ -31,19 +31,21 @@ export async function runTerms<R>(
   candidacy: Candidacy,
   work: (term: LeasedFence) => Promise<R>,
 ): Promise<R> {
-  for (;;) {
+  const runTerm = async (): Promise<{ readonly result: R } | undefined> => {
     const term = await acquire(connection, candidacy);
     const { session } = term;
     try {
       const result = await work(term);
-      if (!session.signal.aborted) return result;
+      return session.signal.aborted ? undefined : { result };
     } catch (error) {
       if (!endsOnlyTheTerm(error, session.signal)) throw error;
+      return undefined;
     } finally {
       await session.release();
     }
-    await sleep(connection.clock, retryPauseMs, connection.closed, candidacy.signal);
-  }
+  };
+  const { clock, closed } = connection;
+  return (await poll(runTerm, { clock, interval: retryPauseMs, wakeSignals: [closed, candidacy.signal] })).result;
 }
 
 /** A new term settles an unknown outcome: the old term's fenced write is either visible by then, or never applied. */

@@ -88,6 +88,7 @@ async function* followRange(
       }
     } catch (error) {
       if (!isStopped() && !isOutage(error) && !isStoreError(error, 'ETCD_COMPACTED')) throw error;
+      // oxlint-disable-next-line mechanisms/no-sleep-loop -- a generator resumes its stream
       await sleep(clock, retryPauseMs, closed, options.signal);
     }
   }

@@ -3,10 +3,10 @@
  * expire. So no failure can leave a key in the queue, not even a write that arrives late, and two callers in one process
  * exclude each other like any others.
  */
-import { errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf, retry } from '@flotilla/base';
 import type { Leadership, Lock, SessionOptions } from './api.ts';
 import { type Connection, onAbort, retryPauseMs, throwIfStopped } from './connection.ts';
-import { type Place, joinQueue, waitForTurn } from './contender.ts';
+import { type Place, joinQueue, waitUntilFirst } from './contender.ts';
 import { checkOptions, isOutage, isStoreError, prefixOfName } from './errors.ts';
 import type { LeasedFence } from './fence.ts';
 import { untilDeleted } from './follow.ts';
@@ -26,22 +26,22 @@ const unwatchedMs = 25;
  * Waits for the lock. A contender that loses its lease while it waits joins the end of the queue again.
  * @param exchange trades the lock for another key of the same session, which is then held instead
  */
-export async function acquire(
+export function acquire(
   connection: Connection,
   candidacy: Candidacy,
   exchange: (lock: LeasedFence) => LeasedFence | Promise<LeasedFence> = (lock) => lock,
 ): Promise<LeasedFence> {
-  for (;;) {
-    try {
-      return await contend(connection, candidacy, async (place) => {
-        await waitForTurn(connection, place);
-        return await exchange(place.own);
-      });
-    } catch (error) {
-      if (!isOutage(error) && !isStoreError(error, 'ETCD_LOCK_LOST')) throw error;
-    }
-    await sleep(connection.clock, retryPauseMs, connection.closed, candidacy.signal);
-  }
+  const attempt = (): Promise<LeasedFence> =>
+    contend(connection, candidacy, async (place) => {
+      await waitUntilFirst(connection, place);
+      return await exchange(place.own);
+    });
+  return retry(attempt, {
+    clock: connection.clock,
+    backoff: retryPauseMs,
+    wakeSignals: [connection.closed, candidacy.signal],
+    retries: (error) => isOutage(error) || isStoreError(error, 'ETCD_LOCK_LOST'),
+  });
 }
 
 export function tryAcquire(connection: Connection, candidacy: Candidacy): Promise<LeasedFence | undefined> {

@@ -2,7 +2,7 @@
  * Implements `Keys.register`. The key is written again whenever it is missing, with a new session if the old one is
  * lost. It is left alone while another process has it, so that two with one key don't overwrite each other forever.
  */
-import { errorMessageOf, linkSignals, sleep } from '@flotilla/base';
+import { errorMessageOf, linkSignals, repeat } from '@flotilla/base';
 import type { Compare } from '@flotilla/store-client';
 import type { Registration, SessionOptions } from './api.ts';
 import { onAbort } from './connection.ts';
@@ -11,8 +11,6 @@ import { commit, isUnchanged } from './fence.ts';
 import { followKey } from './follow.ts';
 import { type Keyspace, absoluteKey } from './keyspace.ts';
 import { leaseOf, openSession } from './session.ts';
-
-const retryMs = 1000;
 
 export async function register<T>(
   space: Keyspace<T>,
@@ -34,7 +32,7 @@ export async function register<T>(
 
   async function keep(signal: AbortSignal): Promise<void> {
     const stopListening = onAbort(signal, () => void open.session.release());
-    while (!signal.aborted) {
+    const follow = async (): Promise<void> => {
       try {
         if (open.session.signal.aborted) open = await openSession(connection, { ...options, signal });
         signal.throwIfAborted();
@@ -43,13 +41,12 @@ export async function register<T>(
           if (!kv || isInLostSession) await write([isUnchanged(key, kv?.modRevision ?? 0)], signal);
         }
       } catch (error) {
-        if (isStoreError(error, 'ETCD_SESSION_LOST')) open.end(errorMessageOf(error));
-        else if (!signal.aborted) {
-          connection.logger.warn('failed to restore a registration', { key, error: errorMessageOf(error) });
-          await sleep(connection.clock, retryMs, signal);
-        }
+        if (!isStoreError(error, 'ETCD_SESSION_LOST')) throw error;
+        open.end(errorMessageOf(error));
       }
-    }
+    };
+    const warning = { logger: connection.logger, message: 'failed to restore a registration', fields: { key } };
+    await repeat(follow, { clock: connection.clock, signal, periodMs: 0, backoff: 1000, warning });
     stopListening();
     await open.session.release();
   }

@@ -2,7 +2,7 @@
  * Optimistic, serializable transactions. An attempt reads at one revision and buffers its writes. Its commit requires
  * that no key that it has read has changed. Only an attempt that certainly wrote nothing is repeated.
  */
-import { createBackoff, sleep, systemRandomness } from '@flotilla/base';
+import { poll } from '@flotilla/base';
 import type { Cancelable, Transaction } from './api.ts';
 import { Attempt } from './attempt.ts';
 import { type Connection, throwIfStopped } from './connection.ts';
@@ -25,19 +25,20 @@ export async function attemptUntilCommitted<R>(
   work: (attempt: Attempt) => R | Promise<R>,
 ): Promise<{ readonly result: R; readonly revision: number }> {
   const { clock, timeoutMs } = connection;
-  const deadlineMs = clock.monotonicMs() + timeoutMs;
-  const backoff = createBackoff({ initialMs: 4, maxMs: 250, jitter: 1 }, systemRandomness);
-  do {
+  const tryOnce = async (): Promise<{ readonly result: R; readonly revision: number } | undefined> => {
     throwIfStopped(connection, options?.signal);
     const attempt = new Attempt(connection, options);
     try {
       const result = await work(attempt);
       const revision = await attempt.commit();
-      if (revision !== undefined) return { result, revision };
+      return revision === undefined ? undefined : { result, revision };
     } catch (error) {
       if (!isStoreError(error, 'ETCD_COMPACTED')) throw error;
+      return undefined;
     }
-    await sleep(clock, backoff.nextMs(), options?.signal);
-  } while (clock.monotonicMs() < deadlineMs);
+  };
+  const interval = { initialMs: 4, maxMs: 250, jitter: 1 };
+  const committed = await poll(tryOnce, { clock, interval, timeoutMs, wakeSignals: [options?.signal] });
+  if (committed) return committed;
   throw storeError('ETCD_CONFLICT', `other clients kept changing the transaction's keys for ${timeoutMs} ms`);
 }

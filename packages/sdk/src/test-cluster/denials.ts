@@ -15,6 +15,7 @@ export function trackDenials(connection: KubeConnection): Denials {
     record({ verb, ref }, error) {
       const key = [verb, ref.group, ref.resource, ref.subresource, ref.namespace].join();
       if (error === undefined) denials.delete(key);
+      // oxlint-disable-next-line mechanisms/no-error-text -- Kubernetes tells RBAC's denials from admission's only by their text
       if (!isForbidden(error) || !/ cannot \w+ resource /.test(error.message)) return;
       // A denial still counts if its namespace is deleted later.
       const judge = async (earlier: Promise<string | undefined> | undefined): Promise<string | undefined> =>

@@ -2,7 +2,7 @@
  * Implements the `leader`, `kill` and `restart` methods of a replicated test cluster. This code runs in the cluster's
  * supervisor process.
  */
-import { OperatingError, errorMessageOf, sleep, systemClock, timeoutSignal } from '@flotilla/base';
+import { OperatingError, errorMessageOf, systemClock, timeoutSignal, poll } from '@flotilla/base';
 import { openElectionReader } from '@flotilla/cluster/observe';
 import type { LocalCluster } from '@flotilla/local-cluster';
 import { findLeader, leaderRoles } from '@flotilla/local-cluster/leaders';
@@ -41,11 +41,9 @@ async function untilLeader({ admin, processes }: LocalCluster, election: string)
   };
   let reason = 'no candidate is the leader';
   try {
-    while (!signal.aborted) {
-      const leader = await ask().catch((error: unknown) => void (signal.aborted || (reason = errorMessageOf(error))));
-      if (leader !== undefined) return leader;
-      await sleep(systemClock, pollMs, signal);
-    }
+    const check = () => ask().catch((error: unknown) => void (signal.aborted || (reason = errorMessageOf(error))));
+    const leader = await poll(check, { clock: systemClock, interval: pollMs, timeoutMs: leaderTimeoutMs });
+    if (typeof leader === 'string') return leader;
   } finally {
     elections.close();
   }
