@@ -6,7 +6,7 @@
  * that is retried after a conflict is checked again.
  */
 import { deepEqual, type GroupResource, type KubeObject } from '@flotilla/api';
-import { Turn } from '../request/turns.ts';
+import { RequestSlice } from '../request/scheduler.ts';
 import type { AdmissionMetrics } from './metrics.ts';
 import {
   type AdmissionAttributes,
@@ -71,7 +71,7 @@ export function admissionChain(plugins: readonly AdmissionPlugin[], metrics: Adm
     async mutate(attributes, cluster) {
       const left = new Map<string, KubeObject>();
       let isChangedByUsers = false;
-      const turn = new Turn();
+      const slice = new RequestSlice();
       const timer = metrics.step('admit', attributes.operation);
       const round = async (start: KubeObject, isSecond: boolean): Promise<KubeObject> => {
         let present: AdmissionAttributes = { ...attributes, object: start, repeats: { isSecond, left } };
@@ -80,7 +80,7 @@ export function admissionChain(plugins: readonly AdmissionPlugin[], metrics: Adm
           if (isIdle(plugin, cluster)) continue;
           const result = plugin.mutate(present, cluster);
           const object = result instanceof Promise ? await result : result;
-          if (turn.isOver) await turn.pass();
+          if (slice.isOver) await slice.renew();
           if (object === present.object) continue;
           if (plugin.runsUserRules === true) isChangedByUsers ||= !deepEqual(object, present.object);
           present = { ...present, object };
@@ -100,14 +100,14 @@ export function admissionChain(plugins: readonly AdmissionPlugin[], metrics: Adm
     },
     async validate(attributes, cluster) {
       const timer = metrics.step('validate', attributes.operation);
-      const turn = new Turn();
+      const slice = new RequestSlice();
       let isRejected = true;
       try {
         for (const plugin of concernedBy(attributes).validating) {
           timer.next(plugin.name);
           const result = isIdle(plugin, cluster) ? undefined : plugin.validate(attributes, cluster);
           if (result) await result;
-          if (turn.isOver) await turn.pass();
+          if (slice.isOver) await slice.renew();
         }
         isRejected = false;
       } finally {

@@ -11,7 +11,6 @@
  * Invariants: `objects` equals the store's contents under the prefix at `revision`, and the window contains every event
  * after its start revision.
  */
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import {
   type Clock,
   InFlightMap,
@@ -27,7 +26,7 @@ import type { Resource } from '@flotilla/api';
 import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/store-client';
 import type { DecryptedKeyValue } from '../store/decrypted.ts';
 import type { ClientMemory } from '../request/client-memory.ts';
-import { groupsOf, nextStep, stepObjects } from '../request/slices.ts';
+import { groupsOf, iterationEnd, nextStep, stepObjects } from '../request/scheduler.ts';
 import { CacheEvent, type Selects } from './cache-event.ts';
 import type { WindowLimits } from './event-window.ts';
 import { type IndexedValues, IndexedWatchers, MultiMap, nodeNameField } from './indexes.ts';
@@ -432,7 +431,7 @@ export class KindCache implements Subscriber, History {
         // Yield to the event loop so that the request is sent, and the store reads the next page while this page is
         // decoded.
         markHandled(next);
-        await nextTurn();
+        await iterationEnd();
       }
       for (const [index, kvs] of [...groupsOf(page.kvs, ({ value }) => value.length)].entries()) {
         if (index > 0) await nextStep();

@@ -4,7 +4,7 @@
  * converted when they are encoded.
  */
 import type { Kind, KubeObject } from '@flotilla/api';
-import { groupsOf, nextStep } from '../request/slices.ts';
+import { groupsOf, nextStep } from '../request/scheduler.ts';
 import { CacheEvent, type Selects } from './cache-event.ts';
 import { sizeOfVersion } from './packed-version.ts';
 import { type Version, parseVersion, translatedVersion } from './version.ts';

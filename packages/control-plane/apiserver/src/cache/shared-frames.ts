@@ -3,7 +3,7 @@
  * currently waiting watchers have been served, so that the cache does not retain a second copy of each object.
  */
 import type { Version } from './version.ts';
-import { queueWake } from './wake-queue.ts';
+import { queueWake } from '../request/scheduler.ts';
 
 /**
  * The encoded frames, by object version and encoding. The map is replaced instead of cleared, because V8 can keep the

@@ -8,10 +8,9 @@
  */
 import type { Clock } from '@flotilla/base';
 import { type ClientMemory, type Holding, smallBytes, stalledMs, streamBufferBytes } from '../request/client-memory.ts';
-import { stepBytes, stepObjects } from '../request/slices.ts';
+import { queueWake, stepBytes, stepObjects } from '../request/scheduler.ts';
 import type { CacheEvent, Selects, WatchItem } from './cache-event.ts';
 import { sizeOfVersion } from './packed-version.ts';
-import { queueWake } from './wake-queue.ts';
 
 /** A watch event which states that the watcher has received all events up to a revision. */
 export interface Bookmark {

@@ -4,7 +4,7 @@
  * and the documents are generated in steps.
  */
 import { type Kind, loadDescriptions, openApiDocument, openApiPath } from '@flotilla/api';
-import { runInSteps } from '../request/slices.ts';
+import { runInSteps } from '../request/scheduler.ts';
 import { type Document, contentHash, largeJsonDocument } from './document.ts';
 
 export type IndexPaths = Readonly<Record<string, { readonly serverRelativeURL: string }>>;

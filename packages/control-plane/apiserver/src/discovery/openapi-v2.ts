@@ -5,7 +5,7 @@
 import { type Kind, type OpenApiV2Document, loadDescriptions, notAcceptable, openApiV2Document } from '@flotilla/api';
 import { type Answer, type Exchange, jsonType } from '../http/exchange.ts';
 import { type MediaType, isJson, parseAccept } from '../http/negotiate.ts';
-import { runInSteps } from '../request/slices.ts';
+import { runInSteps } from '../request/scheduler.ts';
 import { type Document, documentAnswer, joinDocument, largeJsonDocument } from './document.ts';
 import { type PublishedElsewhere, mergedOpenApiV2 } from '../aggregation/merged-openapi-v2.ts';
 

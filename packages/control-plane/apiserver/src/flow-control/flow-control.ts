@@ -20,7 +20,7 @@ import type { ProcessGroup } from '../processes/group.ts';
 import { HeartbeatBatcher } from './heartbeats.ts';
 import { type LevelSet, createLevelSet } from './level-set.ts';
 import { type RejectionReason, flowMetrics } from './metrics.ts';
-import { TurnPacer } from './pacing.ts';
+import { ArrivalPacer } from './pacing.ts';
 import type { PriorityLevel } from './priority-level.ts';
 import { type Seat, tooMany } from './seat.ts';
 import type { Queue, Waiting } from './waiting-line.ts';
@@ -41,7 +41,7 @@ export interface FlowRequest {
  */
 export interface FlowControl {
   readonly heartbeats: HeartbeatBatcher;
-  readonly pacer: TurnPacer;
+  readonly pacer: ArrivalPacer;
   readonly memory: ClientMemory;
   /** Returns the number of processes that share each user's limits. */
   readonly processCount: () => number;
@@ -118,7 +118,7 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
 
   return {
     heartbeats: new HeartbeatBatcher(clock),
-    pacer: new TurnPacer(clock),
+    pacer: new ArrivalPacer(clock),
     memory,
     processCount,
     enter(request, signal) {

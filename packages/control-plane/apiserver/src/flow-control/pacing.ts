@@ -14,17 +14,12 @@
  *   fairness rejects requests, never pacing.
  * - At most `maxHandshakes` handshakes wait, each for at most `tlsHandshakeTimeoutMs`. If another arrives, the oldest
  *   connection of the largest group is closed, and its client retries.
- * - `inLockstep` delays the requests of one iteration until that iteration ends, using a single promise.
  */
 import type { Server, Socket } from 'node:net';
-import { type Clock, atTurnEnd, tlsHandshakeTimeoutMs } from '@flotilla/base';
+import { type Clock, behindPromises, tlsHandshakeTimeoutMs } from '@flotilla/base';
+import { type Share, nextStep, scheduleSlice, takeShare } from '../request/scheduler.ts';
 
-const leastRequestsPerTurn = 8;
-/**
- * The fraction of the queued node requests that start in one event loop iteration. A long queue therefore drains
- * faster, so that Leases are renewed even if other work slows the event loop.
- */
-const requestSharePerTurn = 1 / 64;
+const requestShare: Share = { least: 8, fraction: 1 / 64 };
 /**
  * Node.js accepts only one connection from the kernel's FIFO backlog per event loop iteration. To keep iterations short
  * while new connections arrive, queued TLS handshakes and node requests are held back. This happens only in every other
@@ -47,7 +42,7 @@ interface Handshake {
 }
 
 /** Spreads the TLS handshakes and node requests of one API server over event loop iterations. */
-export class TurnPacer {
+export class ArrivalPacer {
   readonly #clock: Clock;
   readonly #limits: PacingLimits;
   readonly #requests: (() => void)[] = [];
@@ -59,26 +54,10 @@ export class TurnPacer {
   #handshakeCount = 0;
   #isScheduled = false;
   #hasAccepted = false;
-  #turnEnd: Promise<void> | undefined;
 
   constructor(clock: Clock, limits: PacingLimits = defaultLimits) {
     this.#clock = clock;
     this.#limits = limits;
-  }
-
-  /**
-   * Resolves at the end of the current event loop iteration, for all requests that arrived in it. These requests then
-   * advance together, one `await` at a time, so they all run a step while its code is in the CPU caches. If they ran
-   * one after another, that code would be evicted in between, because the whole write path is far too large for those
-   * caches.
-   */
-  inLockstep(): Promise<void> {
-    return (this.#turnEnd ??= new Promise((resolve) => {
-      atTurnEnd(() => {
-        this.#turnEnd = undefined;
-        resolve();
-      });
-    }));
   }
 
   /** Resolves when a node's request may begin. */
@@ -153,7 +132,7 @@ export class TurnPacer {
   #schedule(): void {
     if (this.#isScheduled || this.#requests.length + this.#handshakeCount === 0) return;
     this.#isScheduled = true;
-    atTurnEnd(() => {
+    scheduleSlice('paced', () => {
       const isPaused = this.#hasAccepted && this.#clock.monotonicMs() % (2 * acceptPeriodMs) < acceptPeriodMs;
       this.#isScheduled = this.#hasAccepted = false;
       if (!isPaused) {
@@ -165,8 +144,7 @@ export class TurnPacer {
   }
 
   #beginRequests(): void {
-    const count = Math.max(leastRequestsPerTurn, this.#requests.length * requestSharePerTurn);
-    for (const begin of this.#requests.splice(0, count)) begin();
+    for (const begin of takeShare(this.#requests, requestShare)) begin();
   }
 
   #beginHandshake(): void {
@@ -177,5 +155,46 @@ export class TurnPacer {
     if (stack.length > 1) this.#handshakes.set(size, stack);
     this.#handshakeCount--;
     stack.pop()?.begin();
+  }
+}
+
+/** The number of requests that may start together without waiting. */
+const freeRequests = 24;
+/** The number of waiting requests that start in one step. */
+const requestsPerStep = 8;
+
+/**
+ * Spreads a burst of requests over the steps of the scheduler. Seats limit how many requests run at a time, but hundreds
+ * that get their seats together would all run before anybody else is heard. Each priority level has its own pacer, so a
+ * burst in one level doesn't delay the single requests of another.
+ */
+export class BurstPacer {
+  /** The number of requests that have started in the current run of microtasks. */
+  #started = 0;
+  /** The number of requests that are waiting, which later ones must not overtake. */
+  #waiting = 0;
+  #group: { size: number; readonly started: Promise<void> } | undefined;
+
+  /** Returns undefined if a request may start at once, and otherwise a promise that resolves when it may. */
+  pace(): Promise<void> | undefined {
+    if (this.#waiting === 0 && this.#started < freeRequests) {
+      if (this.#started++ === 0) behindPromises(() => (this.#started = 0));
+      return undefined;
+    }
+    if (!this.#group || this.#group.size === requestsPerStep) this.#group = this.#openGroup();
+    this.#group.size++;
+    this.#waiting++;
+    return this.#group.started;
+  }
+
+  #openGroup(): { size: number; readonly started: Promise<void> } {
+    const group = {
+      size: 0,
+      started: nextStep().then(() => {
+        this.#waiting -= group.size;
+        if (this.#group === group) this.#group = undefined;
+      }),
+    };
+    return group;
   }
 }

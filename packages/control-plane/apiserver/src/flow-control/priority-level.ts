@@ -3,7 +3,7 @@
  * are queued for a seat.
  */
 import type { PriorityLevelConfiguration } from '@flotilla/api';
-import { BurstPacer } from './burst.ts';
+import { BurstPacer } from './pacing.ts';
 import { type QueueLimits, WaitingLine } from './waiting-line.ts';
 
 const nobodyWaits: QueueLimits = { queues: 1, handSize: 1, queueLengthLimit: 0 };

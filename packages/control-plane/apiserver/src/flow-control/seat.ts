@@ -4,7 +4,7 @@
  * response.
  */
 import { type ApiError, tooManyRequests } from '@flotilla/api';
-import type { BurstPacer } from './burst.ts';
+import type { BurstPacer } from './pacing.ts';
 
 export interface Seat {
   /**

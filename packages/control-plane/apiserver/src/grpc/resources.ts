@@ -40,7 +40,7 @@ import { totalSize } from '../http/render-list.ts';
 import { listObject } from '../registry/list.ts';
 import { type Write, type WriteContext, givenOptions, parseDeleteOptions } from '../registry/request.ts';
 import type { RequestVerb } from '../request/attributes.ts';
-import { groupsOf, runInSteps } from '../request/slices.ts';
+import { groupsOf, runInSteps } from '../request/scheduler.ts';
 import { electionIdentity } from '../request/user.ts';
 import type { Dispatch } from '../subresources/dispatch.ts';
 import { errorToStatus } from './errors.ts';

@@ -10,7 +10,7 @@ import {
 } from '@flotilla/api';
 import type { HttpRequest } from '@flotilla/wire';
 
-import { Turn } from '../request/turns.ts';
+import { RequestSlice } from '../request/scheduler.ts';
 import { type Exchange, jsonType } from './exchange.ts';
 import { protobuf, yaml } from './format.ts';
 import { jsonOfYaml } from './yaml.ts';
@@ -86,9 +86,9 @@ export async function readPatch(contentType: string, { readBody: read }: Pick<Ex
  * requests can run before the JSON is decoded.
  */
 async function converted(body: Buffer, toJson: (body: Buffer) => string | Promise<string>): Promise<string> {
-  const turn = new Turn();
+  const slice = new RequestSlice();
   const text = await toJson(body);
-  if (turn.isOver) await turn.pass();
+  if (slice.isOver) await slice.renew();
   return text;
 }
 

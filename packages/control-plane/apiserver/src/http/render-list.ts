@@ -8,7 +8,7 @@ import { sizeOfVersion } from '../cache/packed-version.ts';
 import type { Version } from '../cache/version.ts';
 import type { ListResult } from '../registry/list.ts';
 import type { RequestContext } from '../registry/request.ts';
-import { groupsOf, runInSteps, stepBytes } from '../request/slices.ts';
+import { groupsOf, runInSteps, stepBytes } from '../request/scheduler.ts';
 import type { Body } from './exchange.ts';
 import { protobuf } from './format.ts';
 import { type Rendering, bytesIn, metadataOnly, objectIn, table } from './render.ts';

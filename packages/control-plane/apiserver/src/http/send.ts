@@ -7,7 +7,7 @@ import { createGzip } from 'node:zlib';
 import { type Clock, markHandled } from '@flotilla/base';
 import type { HttpRequest, HttpResponse } from '@flotilla/wire';
 import { type ClientMemory, streamBufferBytes } from '../request/client-memory.ts';
-import { nextStep, stepBytes } from '../request/slices.ts';
+import { nextStep, stepBytes } from '../request/scheduler.ts';
 import type { Answer, Body, Headers, StreamAnswer } from './exchange.ts';
 
 const pieceBytes = 2 * stepBytes;

@@ -87,7 +87,7 @@ class TakenOverResponse extends Writable implements HttpResponse {
     this.destroy();
   }
 
-  /** Writes all waiting chunks together, because a TLS socket completes only one write in each turn of the event loop. */
+  /** Writes all waiting chunks together, because a TLS socket completes only one write in each event loop iteration. */
   override _writev(chunks: readonly { readonly chunk: Buffer }[], done: Done): void {
     const target = this.#rejection ?? this.#socket;
     target.cork();

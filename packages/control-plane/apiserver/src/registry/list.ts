@@ -25,7 +25,7 @@ import { servedVersions } from '../cache/served-versions.ts';
 import { decodeStoreKey } from '../cache/store-watch.ts';
 import { type ListOptions, checkListOptions, parseResourceVersion } from './read-options.ts';
 import { type RequestContext } from './request.ts';
-import { groupsOf, nextStep, runInSteps } from '../request/slices.ts';
+import { groupsOf, nextStep, runInSteps } from '../request/scheduler.ts';
 import { collectionPrefix } from '../store/keys.ts';
 import { type Selection, parseSelection } from './selection.ts';
 

@@ -4,7 +4,7 @@
  * orphans an object's dependents. Without bookmarks, they would have to reopen dozens of watches only to find that
  * nothing has changed.
  */
-import { queueWake } from '../cache/wake-queue.ts';
+import { queueWake } from '../request/scheduler.ts';
 
 export class StandingWatches {
   readonly #byUser = new Map<string, Set<() => void>>();

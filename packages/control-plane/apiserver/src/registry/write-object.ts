@@ -21,7 +21,7 @@ import type { EtcdClient } from '@flotilla/store-client';
 import type { Admission } from '../admission/admission.ts';
 import type { ClusterReaders } from '../admission/cluster-reader.ts';
 import type { AdmissionAttributes, Reservation } from '../admission/plugin.ts';
-import { Turn } from '../request/turns.ts';
+import { RequestSlice } from '../request/scheduler.ts';
 import type { Behavior } from './behavior.ts';
 import type { Life } from './life-guard.ts';
 import { withConversions } from '../cache/served-versions.ts';
@@ -62,9 +62,9 @@ const drawnNamesMax = 8;
  * @throws ApiError AlreadyExists, NotFound, Conflict, Invalid, LeaderFenced, or any error from admission.
  */
 export async function writeObject(sources: WriteSources, write: Write, context: WriteContext): Promise<Written> {
-  const turn = new Turn();
+  const slice = new RequestSlice();
   const rules = objectWrite(writeRequest(write, context), sources);
-  if (turn.isOver) await turn.pass();
+  if (slice.isOver) await slice.renew();
   for (let tries = 1; ; tries++) {
     try {
       const { object, json, isNew } = await written(sources, write, rules, context);
@@ -157,14 +157,14 @@ async function admitted(
   // With webhook conversion, `propose` is aborted at each conversion and restarted once the webhook has responded.
   const wanted = await (target.kind.conversion?.strategy === 'Webhook'
     ? withConversions(target.kind, () => rules.propose(stored))
-    : new Turn().run(rules.proposeInSteps(stored)));
+    : new RequestSlice().run(rules.proposeInSteps(stored)));
   const guards: Guard[] = [];
   if (!stored)
     for (const life of lives) guards.push(await life.guard({ ...target, name: wanted.metadata.name }, signal));
   const behavior = behaviorOf(target.kind.resource);
   const settled = async (proposed: KubeObject): Promise<Settled> => {
     try {
-      return await new Turn().run(rules.settleInSteps(stored, proposed));
+      return await new RequestSlice().run(rules.settleInSteps(stored, proposed));
     } catch (error) {
       if (stored && subresource === '' && isReason(error, 'Invalid')) behavior.checkFirst?.(proposed, stored);
       throw error;

@@ -11,7 +11,7 @@
  * A fifth of the budget is kept for queues and pieces, so that unread responses can't stop the watches.
  */
 import type { Clock, Timer } from '@flotilla/base';
-import { nextStep } from './slices.ts';
+import { nextStep } from './scheduler.ts';
 
 /** Amounts up to this size are not counted. They are less than the TLS connection itself costs. */
 export const smallBytes = 32 * 1024;

@@ -20,6 +20,7 @@ import { parseTimeoutMs } from '../http/query.ts';
 import { ownBytes, sendStream, sendWhole } from '../http/send.ts';
 import { isTakenOver } from '../http/upgrade.ts';
 import { toFailure, plainFailure } from '../request/failure.ts';
+import { inLockstep } from '../request/scheduler.ts';
 import type { KnownHosts } from './known-hosts.ts';
 import type { RouteRequest, Route } from './router.ts';
 
@@ -81,7 +82,7 @@ async function serve(options: ListenerOptions, { request, response, running }: S
   let answer: Answer | StreamAnswer;
   let failure: Status | undefined;
   try {
-    await options.filters.flow.pacer.inLockstep();
+    await inLockstep();
     answer = await handle(options, await filtered.run(), { request, response, controller, seat: call.seat });
     if ('body' in answer) call.seat?.holdResponse(ownBytes(answer.body));
   } catch (error) {

@@ -20,7 +20,7 @@ import {
   listenForUpgrades,
   oneHandshake,
 } from '@flotilla/wire';
-import type { TurnPacer } from '../flow-control/pacing.ts';
+import type { ArrivalPacer } from '../flow-control/pacing.ts';
 import { connectionsTakenOver } from '../http/upgrade.ts';
 import type { GroupMember, ProcessGroup } from '../processes/group.ts';
 import { isWholeClientHello } from './client-hello.ts';
@@ -47,7 +47,7 @@ export interface SecurePortOptions {
   /** Serves HTTP/2 connections, both REST and gRPC. */
   readonly http2: RpcServer;
   /** Decides when each TLS handshake begins. */
-  readonly pacer: TurnPacer;
+  readonly pacer: ArrivalPacer;
   readonly processes: ProcessGroup | undefined;
   readonly logger: Logger;
 }

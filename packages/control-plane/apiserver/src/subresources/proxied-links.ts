@@ -5,7 +5,7 @@
 import { unzipSync } from 'node:zlib';
 import { ByteCollector } from '@flotilla/base';
 import type { StreamAnswer } from '../http/exchange.ts';
-import { Turn } from '../request/turns.ts';
+import { RequestSlice } from '../request/scheduler.ts';
 
 export interface ProxiedSite {
   /** The request's path up to and including `/proxy`. */
@@ -63,7 +63,7 @@ function rewriteUrl(url: string, { prefix, host }: ProxiedSite): string {
 
 /** Yields the page in batches, because the prefixes can make it many times larger. */
 async function* rewritePage(page: string, site: ProxiedSite): StreamAnswer['chunks'] {
-  const turn = new Turn();
+  const slice = new RequestSlice();
   let batch = '';
   let copied = 0;
   for (const { start, url } of findLinks(page)) {
@@ -72,7 +72,7 @@ async function* rewritePage(page: string, site: ProxiedSite): StreamAnswer['chun
     if (batch.length < batchMinBytes) continue;
     yield [Buffer.from(batch, 'latin1')];
     batch = '';
-    if (turn.isOver) await turn.pass();
+    if (slice.isOver) await slice.renew();
   }
   yield [Buffer.from(batch + page.slice(copied), 'latin1')];
 }

@@ -8,16 +8,17 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { createManualClock } from '@flotilla/base';
 import t from 'tap';
 import { createFlowControl } from '../../dist/flow-control/flow-control.js';
-import { TurnPacer } from '../../dist/flow-control/pacing.js';
+import { ArrivalPacer } from '../../dist/flow-control/pacing.js';
+import { inLockstep, nextStep, queueWake } from '../../dist/request/scheduler.js';
 
-const newPacer = (clock = createManualClock()): TurnPacer =>
+const newPacer = (clock = createManualClock()): ArrivalPacer =>
   createFlowControl({ seats: 600, maxWaitMs: 15_000, clock }).pacer;
 
 /**
  * Creates a server whose handshakes the pacer controls. The returned `begun` array lists the ClientHellos of the
  * handshakes that have started.
  */
-function listenWith(pacer: TurnPacer) {
+function listenWith(pacer: ArrivalPacer) {
   const begun: string[] = [];
   const server = createServer((socket) => begun.push(String(socket.read())));
   pacer.paceHandshakes(server);
@@ -52,16 +53,27 @@ t.test(
 t.test(
   "the API server's request pacer interleaves the steps of requests that arrive in the same event loop iteration",
   async (t) => {
-    const pacer = newPacer();
     const steps: string[] = [];
     const serve = async (name: string): Promise<void> => {
-      await pacer.inLockstep();
+      await inLockstep();
       for (const step of [1, 2]) await Promise.resolve(steps.push(`${name}${step}`));
     };
     await Promise.all(['a', 'b'].map((name) => turn().then(() => serve(name))));
     t.strictSame(steps, ['a1', 'b1', 'a2', 'b2']);
   },
 );
+
+t.test('all priorities get a slice in one event loop iteration, the highest first', async (t) => {
+  const order: string[] = [];
+  void nextStep().then(() => order.push('job'));
+  void newPacer()
+    .paceNodeRequest()
+    .then(() => order.push('paced'));
+  queueWake(() => order.push('watch'));
+  void inLockstep().then(() => order.push('arrival'));
+  await turn();
+  t.strictSame(order, ['arrival', 'watch', 'paced', 'job']);
+});
 
 t.test('the API server spreads a burst of requests from nodes over many event loop iterations', async (t) => {
   const pacer = newPacer();
@@ -96,7 +108,9 @@ t.test(
 t.test(
   'when the TLS handshake queue is full, the API server closes the oldest connections of the client program with the most queued handshakes',
   async (t) => {
-    const { begun, connect } = listenWith(new TurnPacer(createManualClock(), { maxRequests: 100, maxHandshakes: 3 }));
+    const { begun, connect } = listenWith(
+      new ArrivalPacer(createManualClock(), { maxRequests: 100, maxHandshakes: 3 }),
+    );
     const sockets = ['kubectl', 'node-1', 'node-2', 'node-3', 'node-4'].map(connect);
     await turns(6);
     t.strictSame(

@@ -1,6 +1,6 @@
 /** Tests that requests that arrive together are spread over event loop iterations. */
 import t from 'tap';
-import { BurstPacer } from '../../dist/flow-control/burst.js';
+import { BurstPacer } from '../../dist/flow-control/pacing.js';
 import { startCluster } from '../support/cluster.ts';
 import { grpcClient } from '../support/grpc.ts';
 import { configMap } from '../support/objects.ts';

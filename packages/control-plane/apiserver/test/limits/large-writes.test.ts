@@ -5,7 +5,7 @@
 import { type KubeObject, type WriteRequest, configMaps, networkPolicies, objectWrite, pods } from '@flotilla/api';
 import { systemClock, systemRandomness } from '@flotilla/base';
 import t from 'tap';
-import { Turn } from '../../dist/request/turns.js';
+import { RequestSlice } from '../../dist/request/scheduler.js';
 
 function write(kind: WriteRequest['target']['kind'], fields: object, more: Partial<WriteRequest> = {}) {
   const { apiVersion } = kind;
@@ -79,7 +79,7 @@ t.test('a NetworkPolicy with 60,000 valid empty ingress rules keeps all of them'
 });
 
 t.test(
-  'Turn.run, which runs long work in steps, yields to the event loop after a slow step so that timers can fire',
+  'RequestSlice.run, which runs long work in steps, yields to the event loop after a slow step so that timers can fire',
   async (t) => {
     const events: string[] = [];
     function* steps(): Generator<void, void> {
@@ -88,7 +88,7 @@ t.test(
       yield;
       events.push('second step');
     }
-    await new Turn().run(steps());
+    await new RequestSlice().run(steps());
     t.same(events, ['timer', 'second step']);
   },
 );

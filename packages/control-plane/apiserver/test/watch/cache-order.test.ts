@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { seededRandomness } from '@flotilla/base';
 import t from 'tap';
 import { SortedKeys } from '../../dist/cache/sorted-keys.js';
-import { queueWake } from '../../dist/cache/wake-queue.js';
+import { queueWake } from '../../dist/request/scheduler.js';
 
 t.test('SortedKeys keeps its keys sorted while it grows to thousands of keys and shrinks to none', (t) => {
   const randomness = seededRandomness(1);
