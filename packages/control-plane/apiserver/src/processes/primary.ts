@@ -1,11 +1,11 @@
 /**
- * Runs the workers of an API server: starts and retires them, and spreads new connections over them and this process.
+ * Runs the workers of an API server: decides when its pool starts and retires them, and keeps them in step.
  *
  * A retiring worker gets no new connections, and asks its clients to move. It is stopped only when its last connection
  * has ended, so no request fails. If the load returns before that, it serves again.
  */
-import { type Clock, type Logger, type Timer, allEnded, errorMessageOf, markHandled, within } from '@flotilla/base';
-import type { ProcessCalls, SupervisedProcess } from '@flotilla/base/daemon';
+import { type Clock, type Logger, errorMessageOf, markHandled, within } from '@flotilla/base';
+import { type PoolWorker, type ProcessCalls, type SupervisedProcess, WorkerPool } from '@flotilla/base/daemon';
 import type { Metric } from '@flotilla/base/metrics';
 import type { GroupMember, HandOver, ProcessGroup, WorkerFunctions } from './group.ts';
 import { type Capacity, createScaling, loadPeriodMs } from './scaling.ts';
@@ -26,20 +26,10 @@ export interface PrimaryOptions {
   readonly logger: Logger;
 }
 
-interface Worker {
-  readonly number: number;
-  readonly process: WorkerProcess;
-  isRetiring: boolean;
-  /** The number of checks in a row that the worker has not answered in time. */
-  missedChecks: number;
-  /** The number of connections that were sent to the worker, and that it has not acknowledged. */
-  unconfirmed: number;
-}
+type Worker = PoolWorker<WorkerProcess>;
 
 /** An idle server has no timer. It measures its load after each time that it has received this many requests. */
 const requestsPerWakeUp = 128;
-/** A worker with this many unacknowledged connections gets no more. */
-const maxUnconfirmed = 16;
 /** A worker that doesn't answer within this time counts as busy, gets no connections, and is missing from the metrics. */
 const answerMaxMs = 5_000;
 const maxMissedChecks = 5;
@@ -50,18 +40,16 @@ export class Primary implements ProcessGroup {
   readonly marks = new SharedMarks();
   readonly #options: PrimaryOptions;
   readonly #scaling = createScaling();
-  readonly #workers = new Set<Worker>();
-  readonly #closed = new AbortController();
+  readonly #pool: WorkerPool<WorkerProcess>;
   #own: GroupMember | undefined;
-  /** Runs until the next check of the load has finished. */
-  #timer: Timer | undefined;
   #requests = 0;
-  #turn = 0;
   #size = 1;
   #nextStartMs = -Infinity;
 
   constructor(options: PrimaryOptions) {
     this.#options = options;
+    const checkLoad = () => this.#checkLoad();
+    this.#pool = new WorkerPool({ ...options, checkLoad, loadPeriodMs, maxUnconfirmed: 16, stopGraceMs });
   }
 
   /** Begins to manage workers, once this process serves. Resolves when a fixed number of them is ready. */
@@ -76,7 +64,7 @@ export class Primary implements ProcessGroup {
       }),
     );
     await Promise.all(starts);
-    if (workers.length > 0) this.#watchLoad();
+    if (workers.length > 0) this.#pool.watchLoad();
   }
 
   size(): number {
@@ -84,20 +72,12 @@ export class Primary implements ProcessGroup {
   }
 
   readonly onRequest = (): void => {
-    if (this.#timer || ++this.#requests % requestsPerWakeUp !== 0 || !this.#own) return;
+    if (this.#pool.isWatchingLoad || ++this.#requests % requestsPerWakeUp !== 0 || !this.#own) return;
     this.#options.measureLoad();
-    this.#watchLoad();
+    this.#pool.watchLoad();
   };
 
-  readonly handOver: HandOver = (socket, details) => {
-    if (this.#workers.size === 0) return false;
-    const serving = this.#serving().filter(({ missedChecks }) => missedChecks === 0);
-    // The index after the last worker stands for this process.
-    const worker = serving[this.#turn++ % (serving.length + 1)];
-    if (!worker?.process.acceptor || worker.unconfirmed >= maxUnconfirmed) return false;
-    worker.unconfirmed++;
-    return worker.process.acceptor.accept(socket, details).finally(() => worker.unconfirmed--);
-  };
+  readonly handOver: HandOver = (socket, details) => this.#pool.handOver(socket, details);
 
   readonly shareManifests = (): void => {
     const all = this.#own?.manifests() ?? [];
@@ -120,40 +100,29 @@ export class Primary implements ProcessGroup {
     return [...byName.values()];
   }
 
-  async close(): Promise<void> {
-    this.#closed.abort();
-    this.#timer?.cancel();
-    await allEnded([...this.#workers].map(({ process }) => process.close(stopGraceMs)));
+  close(): Promise<void> {
+    return this.#pool.close();
   }
 
   #ready(): readonly Worker[] {
-    return [...this.#workers].filter(({ process }) => process.state === 'ready');
+    return [...this.#pool.workers].filter(({ process }) => process.state === 'ready');
   }
 
   #serving(): readonly Worker[] {
     return this.#ready().filter(({ isRetiring }) => !isRetiring);
   }
 
-  #watchLoad(): void {
-    if (this.#closed.signal.aborted) return;
-    const check = async (): Promise<void> => {
-      try {
-        await this.#check();
-      } catch (error) {
-        this.#pauseStarts(errorMessageOf(error));
-      }
-      this.#timer = undefined;
-      const isShort = this.#size < (this.#options.fixedSize ?? 1);
-      if (this.#workers.size > 0 || isShort || !this.#scaling.isSettled()) this.#watchLoad();
-    };
-    this.#timer = this.#options.clock.after(loadPeriodMs, () => void check(), { unref: true });
+  async #checkLoad(): Promise<boolean> {
+    await this.#check().catch((error: unknown) => this.#pauseStarts(errorMessageOf(error)));
+    const isShort = this.#size < (this.#options.fixedSize ?? 1);
+    return this.#pool.workers.size > 0 || isShort || !this.#scaling.isSettled();
   }
 
   async #check(): Promise<void> {
     const { fixedSize, measureLoad, capacity, clock, logger } = this.#options;
-    for (const worker of this.#workers) {
+    for (const worker of this.#pool.workers) {
       if (worker.process.state === 'starting' || worker.process.state === 'ready') continue;
-      this.#workers.delete(worker);
+      this.#pool.workers.delete(worker);
       if (worker.process.state === 'ended' && worker.process.exitCode !== 0) this.#reportUnfinishedRequests(worker);
       if (worker.process.state === 'failed') this.#pauseStarts('a worker has failed to start');
     }
@@ -165,10 +134,10 @@ export class Primary implements ProcessGroup {
       logger.info('the load has fallen; retiring a worker', { worker: newest.number });
       newest.isRetiring = true;
     }
-    if (wanted <= loads.length || this.#closed.signal.aborted) return;
+    if (wanted <= loads.length || this.#pool.isClosed) return;
     const retiring = this.#ready().find(({ isRetiring }) => isRetiring);
     if (retiring) retiring.isRetiring = false;
-    else if (this.#ready().length === this.#workers.size && clock.monotonicMs() >= this.#nextStartMs) this.#add();
+    else if (this.#ready().length === this.#pool.workers.size && clock.monotonicMs() >= this.#nextStartMs) this.#add();
   }
 
   /** Returns the load of a serving worker. Moves a retiring one's clients, or stops it if it has none. */
@@ -194,13 +163,8 @@ export class Primary implements ProcessGroup {
   }
 
   #add(): Worker {
-    const { startWorker, logger } = this.#options;
-    const taken = new Set([...this.#workers].map(({ number }) => number));
-    let number = 1;
-    while (taken.has(number)) number++;
-    const worker = { number, process: startWorker(number), isRetiring: false, missedChecks: 0, unconfirmed: 0 };
-    this.#workers.add(worker);
-    logger.info('starting a worker', { worker: number });
+    const worker = this.#pool.add();
+    this.#options.logger.info('starting a worker', { worker: worker.number });
     const share = (): void => {
       this.#announceSize();
       this.shareManifests();

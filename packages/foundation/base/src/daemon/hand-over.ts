@@ -24,7 +24,7 @@ export interface Acceptor {
   accept(socket: Socket, details: ConnectionDetails): Promise<boolean>;
 }
 
-interface ConnectionDetails {
+export interface ConnectionDetails {
   /** The maximum number of connections per client, as configured for the listener that has accepted this connection. */
   readonly maxPerClient?: number | undefined;
   /** Tells a server that also speaks plain HTTP that the connection came to a port for TLS. */

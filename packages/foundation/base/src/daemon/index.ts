@@ -20,6 +20,7 @@ export {
   startSupervisedProcess,
 } from './supervised-process.ts';
 export { type ProcessCalls, createProcessCalls } from './process-calls.ts';
+export { type PoolProcess, type PoolWorker, WorkerPool } from './worker-pool.ts';
 export { type Acceptor, acceptFromSupervisor } from './hand-over.ts';
 export {
   hostEnvironment,

@@ -1,16 +1,15 @@
 /**
- * Spreads the ingress controller's connections over several processes. The controller's main process listens on the
- * ports. While it is busy, it starts worker processes one at a time, and distributes new connections among them
- * and itself round-robin. A worker reads the routes from the API server itself.
+ * Decides when the ingress controller adds a process to its pool of workers: one at a time, while its main process is
+ * busy. A worker reads the routes from the API server itself.
  */
 import type { Socket } from 'node:net';
-import { type Clock, type Logger, type Timer, allEnded, errorMessageOf } from '@flotilla/base';
-import type { SupervisedProcess } from '@flotilla/base/daemon';
+import { type Clock, type Logger, errorMessageOf } from '@flotilla/base';
+import { type PoolProcess, WorkerPool } from '@flotilla/base/daemon';
 
 export interface IngressWorkerOptions {
   readonly maxWorkers: number;
   /** Starts a worker, which is restarted whenever it exits. */
-  readonly startWorker: (name: string) => Pick<SupervisedProcess, 'acceptor' | 'close'>;
+  readonly startWorker: (name: string) => PoolProcess;
   /** Returns the CPU time that this process has used, in milliseconds. */
   readonly cpuMs: () => number;
   /** Called after each load check (every 2 s) that finds this process's CPU usage above `busyShare`. */
@@ -28,58 +27,42 @@ export interface IngressWorkers {
 const loadPeriodMs = 2_000;
 /** This process counts as busy if it has used more than this fraction of a CPU core during the last `loadPeriodMs`. */
 const busyShare = 0.6;
-/**
- * The maximum number of connections that may be passed to a worker without being acknowledged. A worker at this limit
- * is considered stuck, and gets no more connections until it acknowledges some.
- */
-const maxUnconfirmed = 128;
-const stopGraceMs = 1_000;
 
 export function createIngressWorkers(options: IngressWorkerOptions): IngressWorkers {
   const { maxWorkers, startWorker, cpuMs, onBusy, clock, logger } = options;
-  const workers: { readonly process: ReturnType<typeof startWorker>; unconfirmed: number }[] = [];
-  let connections = 0;
-  let timer: Timer | undefined;
-
-  const watchLoad = (): void => {
-    const before = { cpuMs: cpuMs(), atMs: clock.monotonicMs(), connections };
-    const check = (): void => {
-      const share = (cpuMs() - before.cpuMs) / (clock.monotonicMs() - before.atMs);
-      // Ignore high CPU usage before the first connection, because it comes from the process's startup.
-      if (share > busyShare && before.connections > 0) {
-        onBusy();
-        if (workers.length < maxWorkers && workers.every(({ process }) => process.acceptor)) addWorker();
-      }
-      watchLoad();
-    };
-    timer = clock.after(loadPeriodMs, check, { unref: true });
-  };
+  const nameOf = (number: number): string => `ingress-worker-${number}`;
+  const measure = () => ({ cpuMs: cpuMs(), atMs: clock.monotonicMs(), connections: pool.connections });
   const addWorker = (): void => {
-    const name = `ingress-worker-${workers.length + 1}`;
+    const name = nameOf(pool.workers.size + 1);
     try {
-      workers.push({ process: startWorker(name), unconfirmed: 0 });
+      pool.add();
       logger.info('the ingress controller is busy; starting a worker', { name });
     } catch (error) {
       logger.warn('failed to start a worker', { name, reason: errorMessageOf(error) });
     }
   };
-  watchLoad();
-
+  const checkLoad = (): true => {
+    const before = last;
+    last = measure();
+    // High CPU usage before the first connection comes from the process's startup.
+    if ((last.cpuMs - before.cpuMs) / (last.atMs - before.atMs) > busyShare && before.connections > 0) {
+      onBusy();
+      if (pool.workers.size < maxWorkers && [...pool.workers].every(({ process }) => process.acceptor)) addWorker();
+    }
+    return true;
+  };
+  const pool: WorkerPool<PoolProcess> = new WorkerPool({
+    startWorker: (number) => startWorker(nameOf(number)),
+    checkLoad,
+    loadPeriodMs,
+    maxUnconfirmed: 128,
+    stopGraceMs: 1_000,
+    clock,
+  });
+  let last = measure();
+  pool.watchLoad();
   return {
-    async handOver(socket, scheme) {
-      // Distribute connections round-robin. The extra index after the last worker means that this process serves the
-      // connection itself.
-      const worker = workers[connections++ % (workers.length + 1)];
-      const acceptor = worker?.process.acceptor;
-      if (!worker || !acceptor || worker.unconfirmed >= maxUnconfirmed) return false;
-      worker.unconfirmed++;
-      const isTaken = await acceptor.accept(socket, { isTls: scheme === 'https' });
-      worker.unconfirmed--;
-      return isTaken;
-    },
-    async close() {
-      timer?.cancel();
-      await allEnded(workers.map(({ process }) => process.close(stopGraceMs)));
-    },
+    handOver: async (socket, scheme) => await pool.handOver(socket, { isTls: scheme === 'https' }),
+    close: () => pool.close(),
   };
 }
