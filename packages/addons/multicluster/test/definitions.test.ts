@@ -2,7 +2,12 @@
  * These tests check how the API server validates and defaults the add-on's kinds, and which names and columns it offers
  * to kubectl.
  */
-import { type CustomResourceDefinition, type KubeObject, customResourceDefinitions } from '@flotilla/api';
+import {
+  type CustomResourceDefinition,
+  type KubeObject,
+  customResourceDefinitions,
+  encryptAnnotation,
+} from '@flotilla/api';
 import { type ResourceType, createMemoryServer } from '@flotilla/api-client';
 import { type JsonObject, isRecord, errorMessageOf } from '@flotilla/base';
 import { definitions, managedClusters, registrationRequests } from '@flotilla/multicluster';
@@ -442,3 +447,13 @@ t.test(
     });
   },
 );
+
+t.test("the kinds that can contain a Secret or a chart's values are encrypted like Secrets", async (t) => {
+  const encrypted = (definitions as readonly KubeObject[]).filter(
+    ({ metadata }) => metadata.annotations?.[encryptAnnotation] === 'true',
+  );
+  t.strictSame(
+    encrypted.map(({ metadata }) => metadata.name.split('.')[0]),
+    ['manifests', 'descriptions', 'helmreleases', 'localizations', 'globalizations'],
+  );
+});

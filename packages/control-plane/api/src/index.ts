@@ -538,6 +538,7 @@ export {
   type QualifiedName,
   deadNodeAnnotation,
   fencedRenewalAnnotation,
+  encryptAnnotation,
   keepIdAnnotation,
   hubLabel,
   networkReport,

@@ -42,6 +42,18 @@ export const keepIdAnnotation = 'flotilla.dev/keep-id' satisfies Annotation<{
   isPublic: true;
 }>;
 
+/**
+ * If `true`, the definition's objects are encrypted at rest with the providers for Secrets, unless a rule of the
+ * EncryptionConfiguration names their resource. Removing it does not decrypt them. An API server of 0.2.0 can't read
+ * such objects, so upgrade all servers first.
+ */
+export const encryptAnnotation = 'flotilla.dev/encrypt-like-secrets' satisfies Annotation<{
+  on: 'CustomResourceDefinition';
+  value: 'boolean';
+  writer: 'administrator';
+  isPublic: true;
+}>;
+
 export const podFaults = ['crash', 'unready', 'image-pull'] as const;
 
 /** Makes a simulated pod fail for as long as it is present. Its value is one of `podFaults`. */

@@ -4,6 +4,7 @@
  * server is removed when its lease expires. The endpoints are never empty: if no server is ready, a server that can
  * still write lists its own address.
  */
+import { randomUUID } from 'node:crypto';
 import { type KubeObject, type Service, applyPatchType, isReason } from '@flotilla/api';
 import { type Clock, type Logger, allEnded, errorMessageOf, sleep } from '@flotilla/base';
 import { type EtcdClient, prefixRange } from '@flotilla/store-client';
@@ -12,7 +13,6 @@ import type { HealthCheck } from '../discovery/health.ts';
 import type { AddressRange } from '../registry/services/address-range.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
-import { newServerKey, serverKeyPrefix } from '../store/server-presence.ts';
 
 export interface AdvertisedAddress {
   /** The address at which pods reach this server. */
@@ -39,6 +39,10 @@ export interface AdvertiseOptions {
 const name = 'kubernetes';
 const namespace = 'default';
 const portName = 'https';
+/** Each ready API server keeps a key under this prefix. */
+const serverKeyPrefix = '/flotilla/apiservers/';
+/** A server of 0.2.0 refuses to store integers beyond 2^53 while any server's key lacks this suffix. */
+const newServerKey = (): string => `${serverKeyPrefix}${randomUUID()}+int64`;
 /** The TTL of the lease on an API server's key. kube-apiserver uses the same value. */
 const keyTtlSeconds = 15;
 /** Interval between periodic reconciliations, which revert changes that others made to the Service. */
@@ -136,7 +140,7 @@ function createPresence({ client, own }: AdvertiseOptions): Presence {
  * Returns the addresses of the ready API servers, sorted and without duplicates. Duplicates occur when several servers
  * advertise the address of one load balancer.
  */
-export async function readyServers(client: EtcdClient, signal: AbortSignal): Promise<readonly AdvertisedAddress[]> {
+async function readyServers(client: EtcdClient, signal: AbortSignal): Promise<readonly AdvertisedAddress[]> {
   const { kvs } = await client.kv.range(prefixRange(serverKeyPrefix), { signal });
   const values = new Set(kvs.map(({ value }) => Buffer.from(value).toString()));
   return [...values].sort().map((value) => JSON.parse(value) as AdvertisedAddress);

@@ -3,7 +3,7 @@
  * as bytes outside the JavaScript heap. Only the labels and fields that selectors use are kept in parsed form, and code
  * that needs other fields parses the bytes.
  */
-import { parseExactJson, stringifyExactJson, mayHaveLargeInteger } from '@flotilla/base';
+import { parseExactJson, stringifyExactJson } from '@flotilla/base';
 import {
   type ApiError,
   type KubeObject,
@@ -114,7 +114,6 @@ function versionOfValue(
 export interface Draft {
   readonly key: string;
   readonly value: Buffer;
-  readonly mayHaveLargeInteger: boolean;
   /** Returns the cache version of the draft, given the store revision at which it was written. */
   at(revision: number): Version;
 }
@@ -131,7 +130,6 @@ export function createDraft(resource: Resource, key: string, written: KubeObject
   return {
     key,
     value,
-    mayHaveLargeInteger: mayHaveLargeInteger(json),
     at: (revision) => (last = last?.revision === revision ? last : versionAt(revision)),
   };
 }

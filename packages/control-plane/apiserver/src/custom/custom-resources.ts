@@ -8,7 +8,7 @@ import { type ConversionOf, type LiveKinds, plainConversion, serviceUnavailable,
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
 import { type StatusKeeper, keepStatuses } from './definition-status.ts';
-import { followDefinitions } from './definitions.ts';
+import { type DefinitionsOptions, followDefinitions } from './definitions.ts';
 import { expireMetricsOfRemovedResources } from './metrics-expiry.ts';
 import { type AskWebhook, webhookConversion } from './webhook-conversion.ts';
 
@@ -35,6 +35,7 @@ export function serveCustomResources(options: {
   /** The request context for the API server's own writes. */
   readonly context: WriteContext;
   readonly askWebhook: AskWebhook;
+  readonly onDefinition: DefinitionsOptions['onDefinition'];
 }): CustomResources {
   const { tasks, context, askWebhook } = options;
   const conversionOf: ConversionOf = ({ spec: { conversion } }, versions) =>

@@ -49,6 +49,8 @@ export interface DefinitionsOptions {
   readonly logger: Logger;
   readonly clock: Clock;
   readonly conversionOf: ConversionOf;
+  /** Called with each version of a definition that has a resource of its own, before that is served. */
+  readonly onDefinition: (definition: CustomResourceDefinition) => void;
   /** Called with the names of changed and removed definitions. */
   onChange(names: readonly string[]): void;
 }
@@ -88,6 +90,7 @@ export function followDefinitions({
   logger,
   clock,
   conversionOf,
+  onDefinition,
   onChange,
 }: DefinitionsOptions): Definitions {
   const builtin = kinds.current.kinds;
@@ -105,7 +108,9 @@ export function followDefinitions({
     const before = known.get(name);
     const shape = shapeOf(source.definition);
     const kept = before?.shape === shape ? before.kinds : undefined;
-    const hasKinds = isServed(source.definition) && !overlapsBuiltIn(source.definition, builtin);
+    const isCustom = !overlapsBuiltIn(source.definition, builtin);
+    const hasKinds = isCustom && isServed(source.definition);
+    if (isCustom) onDefinition(source.definition);
     known.set(name, {
       ...source,
       shape,

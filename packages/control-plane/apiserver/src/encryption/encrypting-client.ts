@@ -18,6 +18,7 @@ import type {
 } from '@flotilla/store-client';
 import { type DecryptedKeyValue, unexpectedPlaintext } from '../store/decrypted.ts';
 import { type EncryptionRules, standsFor } from './configuration.ts';
+import type { LikeSecrets } from './like-secrets.ts';
 import type { Provider } from './providers.ts';
 
 /** Maps the storage key prefix of each encrypted resource to its providers. */
@@ -26,13 +27,13 @@ type Chains = ReadonlyMap<string, readonly Provider[]>;
 /**
  * Wraps a store client so that it encrypts and decrypts the configured resources.
  * @param rules returns the current encryption rules, which may change at any time.
- * @param implied returns the providers of resources that are encrypted although no rule names them.
+ * @param likeSecrets has the providers of resources that are encrypted although no rule names them.
  */
 export function encryptingClient(
   client: EtcdClient,
   rules: () => EncryptionRules,
   kinds: () => KindRegistry,
-  implied: () => Chains,
+  likeSecrets: LikeSecrets | undefined,
 ): EtcdClient {
   let known: { readonly rules: EncryptionRules; readonly kinds: KindRegistry; readonly chains: Chains } | undefined;
   const chains = (): Chains => {
@@ -43,7 +44,8 @@ export function encryptingClient(
     return known.chains;
   };
 
-  const providersFor = (etcdKey: string) => chainOf(chains(), etcdKey) ?? chainOf(implied(), etcdKey);
+  const providersFor = (etcdKey: string, stored?: Uint8Array) =>
+    chainOf(chains(), etcdKey) ?? likeSecrets?.providersFor(etcdKey, stored);
 
   const encrypted = (operation: Operation): Operation => {
     if (operation.type === 'txn') return { ...operation, ...encryptedTxn(operation) };
@@ -61,7 +63,7 @@ export function encryptingClient(
   const decrypted = (kv: KeyValue): KeyValue => {
     if (kv.value.length === 0) return kv;
     const etcdKey = decodeUtf8(kv.key);
-    const chain = providersFor(etcdKey);
+    const chain = providersFor(etcdKey, kv.value);
     return chain ? decrypt(chain, kv, etcdKey) : kv;
   };
   const decryptedTxn = ({ responses, ...response }: TxnResponse): TxnResponse => ({

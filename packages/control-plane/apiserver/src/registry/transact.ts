@@ -16,7 +16,6 @@ import { collectionPrefix, objectKey } from '../store/keys.ts';
 import { cachedResource } from '../cache/cached-resource.ts';
 import { rereadAsServed, servedObject } from '../cache/served-versions.ts';
 import { type StoredObject, readStored, storedObject } from '../cache/stored-object.ts';
-import { requireExactServers } from '../store/server-presence.ts';
 
 /** The effect of a write on the stored object. */
 export interface Change {
@@ -106,8 +105,6 @@ export async function transactWrite(target: Target, context: WriteContext, attem
       // A dry run executes the same transaction with its compares, but without its write operations.
       const hasEffect = isChange && !context.dryRun;
       draft = hasEffect && stored.type === 'put' ? createDraft(resource, key, stored.object) : undefined;
-      if (draft?.mayHaveLargeInteger)
-        await requireExactServers(client, { object: stored.object, old: current?.object }, context.signal);
       if (draft) cache.expect(draft);
       const operations = hasEffect ? operationsOf(key, change, draft) : [];
       const write = { key, expected: current?.revision ?? 0, guards: guardsOf(target, change, context), operations };

@@ -62,6 +62,7 @@ export function startControllers(core: Core, options: ApiServerOptions): void {
   const { kinds, registry, client, storeWatch, caches, reader, services, flow, tasks, clock, randomness, logger } =
     core;
   const { advertised, compactionIntervalMs: intervalMs = 300_000 } = options;
+  const { likeSecrets } = core;
   const { legacyUses } = core.access;
   const [range] = core.serviceRanges;
   const context = systemContext(tasks.signal);
@@ -82,9 +83,10 @@ export function startControllers(core: Core, options: ApiServerOptions): void {
   tasks.run('flow control configuration', () => followFlowConfiguration({ ...common, control: flow, caches }));
   tasks.run('APIService auto-registration', () => keepOwnApiServices({ ...common, kinds, client, randomness }));
   tasks.run('cluster authentication trust', () => keepAuthenticationSettings({ ...common, settings: options }));
-  tasks.run('encryption of deployed Secrets', (signal) =>
-    core.deployedSecrets.run({ client, address: advertised?.address, clock, logger }, signal),
-  );
+  if (likeSecrets)
+    tasks.run('encryption of custom resources', (signal) =>
+      likeSecrets.run({ client, address: advertised?.address, clock, logger }, signal),
+    );
   // Only the primary reads the manifests, and it sends them to its workers.
   const following = { clock, logger, onChange: () => options.processes?.shareManifests?.() };
   for (const manifests of (!options.processes?.primary && options.pluginSettings?.staticManifests) || [])

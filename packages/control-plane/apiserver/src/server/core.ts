@@ -43,7 +43,7 @@ import { conversionAnswerMaxBytes } from '../custom/webhook-conversion.ts';
 import { type ClusterDial, dialDirect } from '../egress/dial.ts';
 import { type Outside, reachOutside } from '../egress/outside.ts';
 import { type WebhookClient, createWebhookClient } from '../egress/post-json.ts';
-import { type DeployedSecrets, createDeployedSecrets } from '../encryption/deployed-secrets.ts';
+import { type LikeSecrets, encryptLikeSecrets } from '../encryption/like-secrets.ts';
 import { encryptingClient } from '../encryption/encrypting-client.ts';
 import { ElectionMonitor } from '../elections/election-monitor.ts';
 import { ClientMemory } from '../request/client-memory.ts';
@@ -80,7 +80,7 @@ interface Storage {
   /** The underlying store client, without the wrappers that encrypt values and fail fast during a store outage. */
   readonly rawClient: EtcdClient;
   readonly client: EtcdClient;
-  readonly deployedSecrets: DeployedSecrets;
+  readonly likeSecrets: LikeSecrets | undefined;
   readonly checkStore: GuardedStore['check'];
   readonly storeWatch: ReturnType<typeof createStoreWatch>;
   readonly caches: KindCaches;
@@ -223,13 +223,13 @@ function openStorage(options: ApiServerOptions, { kinds, clock, memory, randomne
     logger,
   });
   const { client: guarded, check: checkStore } = guardAgainstOutage(rawClient);
-  const deployedSecrets = createDeployedSecrets(encryption ?? []);
+  const likeSecrets = encryptLikeSecrets(encryption ?? []);
   const client = encryption
     ? encryptingClient(
         guarded,
         () => encryption,
         () => kinds.current,
-        () => deployedSecrets.chains(),
+        likeSecrets,
       )
     : guarded;
   const storeWatch = createStoreWatch(client, logger);
@@ -250,7 +250,7 @@ function openStorage(options: ApiServerOptions, { kinds, clock, memory, randomne
   return {
     rawClient,
     client,
-    deployedSecrets,
+    likeSecrets,
     checkStore,
     storeWatch,
     caches,
@@ -335,6 +335,7 @@ function startExtensions(options: ApiServerOptions, parts: Omit<Core, keyof Exte
     metrics,
     tasks,
     context,
+    onDefinition: (definition) => parts.likeSecrets?.noteDefinition(definition),
     askWebhook: (client, body) => parts.webhookClient.post({ client, body, ...limits }, reader),
   });
   return { reader, aggregation, customResources };

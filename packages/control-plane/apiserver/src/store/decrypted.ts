@@ -17,12 +17,16 @@ const encryptedPrefix = Buffer.from('k8s:enc:');
  */
 export const unexpectedPlaintext = Buffer.from('k8s:enc:none');
 
+export function isEncrypted(value: Uint8Array): boolean {
+  return encryptedPrefix.equals(value.subarray(0, encryptedPrefix.length));
+}
+
 /**
  * Checks that a stored value has been decrypted.
  * @throws OperatingError `STORED_VALUE_ENCRYPTED` if no configured provider could decrypt the value.
  */
 export function checkDecrypted(value: Uint8Array): void {
-  if (!encryptedPrefix.equals(value.subarray(0, encryptedPrefix.length))) return;
+  if (!isEncrypted(value)) return;
   if (unexpectedPlaintext.equals(value)) {
     throw new OperatingError(
       'STORED_VALUE_ENCRYPTED',

@@ -2,12 +2,12 @@
 import { decodeProtobuf } from '@flotilla/api';
 import { stringifyExactJson } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { createEtcdClient } from '@flotilla/store-client';
+import { createEtcdClient, prefixRange } from '@flotilla/store-client';
 import t from 'tap';
 import { type Response, startCluster } from '../support/cluster.ts';
 import { definition, definitions, untilCondition } from '../support/definitions.ts';
 import { admissionWrites, only, startWebhooks } from '../support/dynamic-admission.ts';
-import { configMap, configMaps, pod, pods } from '../support/objects.ts';
+import { pod, pods } from '../support/objects.ts';
 
 const cluster = await startCluster();
 t.teardown(() => cluster.stop());
@@ -167,16 +167,10 @@ t.test('a built-in field that cannot hold a large integer rejects it', async (t)
   t.match((await client.create(pods, body)).json.message, 'metadata.generation does not support integers beyond 2^53');
 });
 
-t.test('no object gets its first large integer while an older API server is ready', async (t) => {
-  await client.create(counters, counter('earlier', { id: max }));
+t.test("a ready server's key tells a server of 0.2.0 that it may store large integers", async (t) => {
   const store = createEtcdClient({ endpoints: [cluster.etcd.endpoint] });
   t.teardown(() => store.close());
-  const key = '/flotilla/apiservers/older';
-  await store.kv.put({ key, value: '{"address":"127.0.0.1","port":1}' });
-  const create = () => client.create(pods, stringifyExactJson(pod('early', { terminationGracePeriodSeconds: max })));
-  t.match((await create()).json.message, 'until all API servers are upgraded');
-  t.equal((await client.patch(`${counters}/earlier`, { spec: { copy: 1 } })).code, 200);
-  t.equal((await client.create(configMaps, configMap('text', { a: `[${max}]` }))).code, 201);
-  await store.kv.deleteRange({ key });
-  t.equal((await create()).code, 201);
+  await cluster.another({ advertised: { address: '10.0.0.2', port: 6443 }, serviceClusterIpRange: '10.96.0.0/16' });
+  const { key } = await until(async () => (await store.kv.range(prefixRange('/flotilla/apiservers/'))).kvs[0]);
+  t.match(Buffer.from(key).toString(), /\+int64$/u);
 });

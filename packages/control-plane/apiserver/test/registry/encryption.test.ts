@@ -5,12 +5,13 @@
 import { createDecipheriv } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import t from 'tap';
 import { type ApiServerOptions, apiServerOptionTable, apiServerOptions } from '@flotilla/apiserver';
-import { parseOptions, silentLogger } from '@flotilla/base';
+import { parseOptions } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import { createEtcdClient } from '@flotilla/store-client';
+import { encryptAnnotation } from '@flotilla/api';
 import { createAuthority } from '../support/certificates.ts';
 import { startCluster } from '../support/cluster.ts';
 import { configMap, configMaps } from '../support/objects.ts';
@@ -131,26 +132,58 @@ t.test('an invalid EncryptionConfiguration is rejected at startup', async (t) =>
   }
 });
 
-t.test('deployed Secrets are encrypted with the key for Secrets, once every server can read them', async (t) => {
-  const own = await startCluster();
+t.test('custom resources are encrypted like Secrets if their definition says so, or if they already are', async (t) => {
+  const own = await startCluster({
+    encryption: await encryptionOf(gcm),
+    advertised: { address: '10.0.0.2', port: 6443 },
+  });
   const etcd = createEtcdClient({ endpoints: [own.etcd.endpoint] });
   t.teardown(async () => {
     etcd.close();
     await own.stop();
   });
-  const manifest = '/registry/apps.clusternet.io/manifests/default/secret';
-  const valueOf = async () => Buffer.from((await etcd.kv.range({ key: manifest })).kvs[0]?.value ?? '').toString();
-  await etcd.kv.put({ key: manifest, value: '{"password":"hunter2"}' });
-  await own.client().create('/api/v1/nodes', {
-    metadata: { name: 'old', labels: { 'node-role.kubernetes.io/control-plane': '' } },
-    status: { addresses: [{ type: 'InternalIP', address: '10.0.0.2' }] },
+  const admin = own.client();
+  const definition = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions/vaults.example.com';
+  const vaults = '/apis/example.com/v1/vaults';
+  const vault = (name: string) => ({
+    apiVersion: 'example.com/v1',
+    kind: 'Vault',
+    metadata: { name },
+    word: 'hunter2',
   });
-  const encryption = await encryptionOf(gcm);
-  const warnings: unknown[] = [];
-  await own.another({ encryption, logger: { ...silentLogger, warn: (_, fields) => void warnings.push(fields) } });
-  await until(() => JSON.stringify(warnings).includes('10.0.0.2') || undefined);
-  t.match(await valueOf(), 'hunter2');
-  await own.another({ encryption, advertised: { address: '10.0.0.2', port: 6443 } });
-  await until(async () => (await valueOf()).startsWith('k8s:enc:aesgcm:v1:one:') || undefined);
-  t.notMatch(await valueOf(), 'hunter2');
+  const valueOf = async (name: string) =>
+    Buffer.from((await etcd.kv.range({ key: `/registry/example.com/vaults/${name}` })).kvs[0]?.value ?? '');
+  const hasKey = async (name: string, head: string) => headOf(await valueOf(name)) === head || undefined;
+  const annotate = (value: string | null) =>
+    admin.patch(definition, { metadata: { annotations: { [encryptAnnotation]: value } } });
+  const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
+  await admin.create(dirname(definition), {
+    metadata: { name: basename(definition) },
+    spec: {
+      group: 'example.com',
+      scope: 'Cluster',
+      names: { kind: 'Vault', plural: 'vaults' },
+      versions: [{ name: 'v1', served: true, storage: true, schema }],
+    },
+  });
+  await until(async () => (await admin.create(vaults, vault('old'))).code === 201 || undefined);
+  t.match(String(await valueOf('old')), 'hunter2', 'a definition without the annotation is not encrypted');
+
+  await annotate('true');
+  await until(() => hasKey('old', 'k8s:enc:aesgcm:v1:one'));
+  await admin.create(vaults, vault('new'));
+  t.equal(headOf(await valueOf('new')), 'k8s:enc:aesgcm:v1:one');
+  t.notMatch(String(await valueOf('new')), 'hunter2');
+
+  // This is what 0.2.0 leaves behind: encrypted and plain objects under a definition without the annotation.
+  await annotate(null);
+  await etcd.kv.put({ key: '/registry/example.com/vaults/plain', value: JSON.stringify(vault('plain')) });
+  const next = own.client(own.admin, await own.another({ encryption: await encryptionOf(box, gcm) }));
+  t.match((await next.get(vaults)).json.items, [vault('new'), vault('old'), vault('plain')]);
+  await next.create(vaults, vault('later'));
+  t.equal(headOf(await valueOf('later')), 'k8s:enc:secretbox:v1:two');
+  await until(() => hasKey('old', 'k8s:enc:secretbox:v1:two'));
+  await until(() => hasKey('plain', 'k8s:enc:secretbox:v1:two'));
+  const { count } = await etcd.kv.range({ key: '/flotilla/encryption/readers/10.0.0.2' });
+  t.equal(count, 1, 'a server of 0.2.0 sees that this server can read what it encrypts');
 });

@@ -3,6 +3,7 @@
  * that Flotilla supports, so that the API server reports any other as unknown or invalid. Every field that a child
  * cluster may write has a maximum size.
  */
+import { encryptAnnotation } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
 import {
   column,
@@ -262,22 +263,28 @@ function define(
   });
 }
 
+/** Marks the definition of a kind that can contain a Secret or a chart's values. */
+const encrypted = (definition: ReturnType<typeof define>) => ({
+  ...definition,
+  metadata: { ...definition.metadata, annotations: { [encryptAnnotation]: 'true' } },
+});
+
 const chartColumns = { Chart: '.spec.chart', Version: '.spec.version', Repo: '.spec.repo' };
 const feedColumns = { Kind: '.spec.feed.kind', Feed: '.spec.feed.name' };
 const releaseColumns = { Status: '.status.phase', State: '.status.state' };
 const overrideColumns = { ...feedColumns, Priority: '.spec.priority', Policy: '.spec.overridePolicy' };
 
 export const appsDefinitions = [
-  define(manifests, manifest, []),
+  encrypted(define(manifests, manifest, [])),
   define(subscriptions, subscription, ['sub', 'subs'], {
     Desired: '.status.desiredReleases',
     Completed: '.status.completedReleases',
     Status: '.status.conditions[0].reason',
   }),
   define(bases, base, [], { Role: '.spec.role' }),
-  define(descriptions, description, ['desc'], { ...feedColumns, ...releaseColumns }),
+  encrypted(define(descriptions, description, ['desc'], { ...feedColumns, ...releaseColumns })),
   define(helmCharts, { spec: chartSpec({}) }, ['chart', 'charts'], chartColumns),
-  define(helmReleases, helmRelease, ['hr'], { ...chartColumns, ...releaseColumns }),
-  define(localizations, overrideSet({}), ['loc', 'local'], overrideColumns),
-  define(globalizations, overrideSet({ clusterAffinity: selector }), ['glob', 'global'], overrideColumns),
+  encrypted(define(helmReleases, helmRelease, ['hr'], { ...chartColumns, ...releaseColumns })),
+  encrypted(define(localizations, overrideSet({}), ['loc', 'local'], overrideColumns)),
+  encrypted(define(globalizations, overrideSet({ clusterAffinity: selector }), ['glob', 'global'], overrideColumns)),
 ];
