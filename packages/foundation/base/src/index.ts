@@ -12,6 +12,7 @@ export {
   type Delays,
   type FailureWarning,
   type NextRound,
+  type RepeatOptions,
   Wakeup,
   poll,
   repeat,

@@ -119,3 +119,16 @@ t.test('a wake signal ends the pause, and leaves the outcome to the next attempt
   t.equal(await result, 'done');
   t.strictSame(calledAtMs, [0, 5]);
 });
+
+t.test('repeat handles the wakes within gatherMs in one round', async (t) => {
+  const [{ step, clock, stop, calledAtMs, options }, wakeup] = [scripted([undefined]), new Wakeup()];
+  const ended = repeat(step, { ...options, periodMs: Infinity, gatherMs: 20, wakeup });
+  for (const delayMs of [50, 5, 5]) {
+    await clock.advance(delayMs);
+    wakeup.wake();
+  }
+  await clock.advance(500);
+  stop.abort();
+  await ended;
+  t.strictSame(calledAtMs, [20, 70]);
+});

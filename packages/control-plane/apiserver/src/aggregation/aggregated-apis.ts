@@ -15,15 +15,15 @@ import {
 import {
   type Clock,
   type Logger,
+  type NextRound,
   type Randomness,
   type TaskGroup,
   createBackoff,
-  errorMessageOf,
   createTtlCache,
-  sleep,
+  errorMessageOf,
 } from '@flotilla/base';
 import { type Metrics, buildGauge } from '@flotilla/base/metrics';
-import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
+import { type StoreWatch, repeatOnChanges } from '../cache/store-watch.ts';
 import { type WriteAvailability, availabilityWriter } from './availability-writer.ts';
 import type { PublishedElsewhere } from './merged-openapi-v2.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -82,7 +82,6 @@ interface Followed {
  */
 const listEveryMs = 300_000;
 const examineEveryMs = 30_000;
-const retryMs = 1_000;
 /** How long the OpenAPI documents of aggregated servers are cached. */
 const publishedMs = 30_000;
 const nothing: readonly PublishedElsewhere[] = [];
@@ -163,24 +162,24 @@ export function createAggregatedApis(options: AggregationOptions): AggregatedApi
       return one && describeApi(one);
     },
     async run(context) {
-      const { signal } = context;
-      const changes = changesBelow(storeWatch, [apiServices.resource.storagePrefix]);
-      while (!signal.aborted) {
-        const changed = changes.next();
-        try {
-          const all = await network.reader.list(apiServices);
-          take(all, context);
-          announce();
-          const local = all.filter((api) => !api.spec.service && findAvailableCondition(api)?.reason !== 'Local');
-          for (const api of local) await writeAvailability(api, localAvailability(undefined), context);
-          await sleep(clock, listEveryMs, signal, changed);
-        } catch (error) {
-          if (signal.aborted) break;
-          logger.warn('failed to sync APIServices', { error: errorMessageOf(error) });
-          await sleep(clock, retryMs, signal);
-        }
-      }
-      changes.end();
+      const sync = async (): Promise<void> => {
+        const all = await network.reader.list(apiServices);
+        take(all, context);
+        announce();
+        const local = all.filter((api) => !api.spec.service && findAvailableCondition(api)?.reason !== 'Local');
+        for (const api of local) await writeAvailability(api, localAvailability(undefined), context);
+      };
+      const warning = { logger, message: 'failed to sync APIServices' };
+      const prefixes = [apiServices.resource.storagePrefix];
+      await repeatOnChanges(sync, {
+        storeWatch,
+        prefixes,
+        clock,
+        signal: context.signal,
+        periodMs: listEveryMs,
+        backoff: 1_000,
+        warning,
+      });
       for (const { access } of followed.values()) access.close();
     },
   };
@@ -199,38 +198,35 @@ interface Examiner extends AggregationOptions {
 async function follow(examiner: Examiner, one: Followed, context: WriteContext): Promise<void> {
   const { storeWatch, network, clock, randomness, logger, writeAvailability, onVersionChanged } = examiner;
   const { signal } = context;
-  const backoff = createBackoff({ initialMs: 100, maxMs: examineEveryMs }, randomness);
-  const { namespace = '' } = one.api.spec.service ?? {};
-  const changes = changesBelow(
-    storeWatch,
-    [services, endpointSlices].map(({ resource }) => `${resource.storagePrefix}${namespace}/`),
-  );
-  while (!signal.aborted) {
-    const changed = changes.next();
-    let waitMs = examineEveryMs;
-    try {
-      const { verdict, resources, openApiUrl } = await checkAvailability(one.api, one.access, network.reader);
-      if (signal.aborted) break;
-      const isCurrent = resources !== undefined;
-      const next = { ...one.version, isCurrent, ...(resources && { resources, openApiUrl }) };
-      if (!deepEqual(next, one.version)) {
-        one.version = next;
-        onVersionChanged();
-      }
-      await writeAvailability(one.api, verdict, context);
-      if (isCurrent) backoff.reset();
-      else waitMs = backoff.nextMs();
-    } catch (error) {
-      if (signal.aborted) break;
-      logger.warn('failed to check the availability of an APIService', {
-        apiService: one.api.metadata.name,
-        error: errorMessageOf(error),
-      });
-      waitMs = backoff.nextMs();
+  const delays = { initialMs: 100, maxMs: examineEveryMs };
+  const whileUnavailable = createBackoff(delays, randomness);
+  const examine = async (): Promise<NextRound> => {
+    const { verdict, resources, openApiUrl } = await checkAvailability(one.api, one.access, network.reader);
+    if (signal.aborted) return 'stop';
+    const isCurrent = resources !== undefined;
+    const next = { ...one.version, isCurrent, ...(resources && { resources, openApiUrl }) };
+    if (!deepEqual(next, one.version)) {
+      one.version = next;
+      onVersionChanged();
     }
-    await sleep(clock, waitMs, signal, changed);
-  }
-  changes.end();
+    await writeAvailability(one.api, verdict, context);
+    if (isCurrent) whileUnavailable.reset();
+    return { delayMs: isCurrent ? examineEveryMs : whileUnavailable.nextMs() };
+  };
+  const { namespace = '' } = one.api.spec.service ?? {};
+  const prefixes = [services, endpointSlices].map(({ resource }) => `${resource.storagePrefix}${namespace}/`);
+  const fields = { apiService: one.api.metadata.name };
+  const warning = { logger, message: 'failed to check the availability of an APIService', fields };
+  await repeatOnChanges(examine, {
+    storeWatch,
+    prefixes,
+    clock,
+    randomness,
+    signal,
+    periodMs: examineEveryMs,
+    backoff: delays,
+    warning,
+  });
 }
 
 /**

@@ -15,8 +15,8 @@ import {
   nodeMetrics,
   timestamp,
 } from '@flotilla/api';
-import { type Logger, errorMessageOf, sleep } from '@flotilla/base';
-import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
+import { type Logger, Wakeup } from '@flotilla/base';
+import { type StoreWatch, repeatOnChanges } from '../cache/store-watch.ts';
 import { type Creating, createTogether } from '../registry/create-together.ts';
 import { buildMergePatchWrite } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -47,7 +47,6 @@ type Mark = 'onstart' | 'true';
 const unregisteredGroups: ReadonlySet<string> = new Set([registrationGroup, nodeMetrics.group]);
 
 const lookEveryMs = 300_000;
-const retryMs = 1_000;
 const kind = apiServices as unknown as Kind;
 
 /**
@@ -57,35 +56,35 @@ const kind = apiServices as unknown as Kind;
 export async function keepOwnApiServices(options: OwnApiServicesOptions): Promise<void> {
   const { kinds, storeWatch, reader, context, clock, logger } = options;
   const { signal } = context;
-  const stored = changesBelow(storeWatch, [apiServices.resource.storagePrefix]);
-  let redefined = new AbortController();
-  kinds.onReplace(() => redefined.abort());
+  const wakeup = new Wakeup();
+  kinds.onReplace(wakeup.wake);
   // The desired APIServices of the previous round of reconciliation. Undefined in the first round, which repairs every
   // APIService that has the `automanaged` label.
   let before: ReadonlyMap<string, APIService> | undefined;
-  while (!signal.aborted) {
-    redefined = new AbortController();
-    const ends = [signal, redefined.signal, stored.next()];
-    let waitMs = lookEveryMs;
-    try {
-      const wanted = ownApiServices(kinds.current.kinds, timestamp(clock.wallMs()));
-      const present = new Map((await reader.list(apiServices)).map((one) => [one.metadata.name, one]));
-      const missing = [...wanted.values()].filter(({ metadata }) => !present.has(metadata.name));
-      await createTogether(
-        options,
-        missing.map((object) => ({ kind, object })),
-        signal,
-      );
-      for (const one of present.values()) await putRight(options, { one, wanted, before });
-      before = wanted;
-    } catch (error) {
-      if (signal.aborted) break;
-      logger.warn('failed to reconcile local APIServices', { error: errorMessageOf(error) });
-      waitMs = retryMs;
-    }
-    await sleep(clock, waitMs, ...ends);
-  }
-  stored.end();
+  const reconcile = async (): Promise<void> => {
+    const wanted = ownApiServices(kinds.current.kinds, timestamp(clock.wallMs()));
+    const present = new Map((await reader.list(apiServices)).map((one) => [one.metadata.name, one]));
+    const missing = [...wanted.values()].filter(({ metadata }) => !present.has(metadata.name));
+    await createTogether(
+      options,
+      missing.map((object) => ({ kind, object })),
+      signal,
+    );
+    for (const one of present.values()) await putRight(options, { one, wanted, before });
+    before = wanted;
+  };
+  const warning = { logger, message: 'failed to reconcile local APIServices' };
+  const prefixes = [apiServices.resource.storagePrefix];
+  await repeatOnChanges(reconcile, {
+    storeWatch,
+    prefixes,
+    wakeup,
+    clock,
+    signal,
+    periodMs: lookEveryMs,
+    backoff: 1_000,
+    warning,
+  });
 }
 
 function ownApiServices(served: readonly Kind[], now: string): ReadonlyMap<string, APIService> {

@@ -3,13 +3,12 @@
  * controller and the proxies tell a tenant's namespace by its level, and can't read that file.
  */
 import { type Kind, defaultEnforceAnnotation, isReason, namespaces } from '@flotilla/api';
-import { errorMessageOf, sleep } from '@flotilla/base';
-import { changesBelow } from '../cache/store-watch.ts';
+import { type NextRound, sleep } from '@flotilla/base';
+import { repeatOnChanges } from '../cache/store-watch.ts';
 import { buildMergePatchWrite } from '../registry/own-writes.ts';
 import type { Keeping } from '../registry/system-config-map.ts';
 import { type PodSecuritySettings, defaultLevelOf } from '../admission/plugins/pod-security/settings.ts';
 
-const retryMs = 5_000;
 /** The namespaces are checked at most this often while they keep changing. */
 const pauseMs = 1_000;
 const resyncMs = 600_000;
@@ -21,22 +20,16 @@ const resyncMs = 600_000;
 export async function keepDefaultLevels(keeping: Keeping, settings: PodSecuritySettings): Promise<void> {
   const { storeWatch, context, clock, logger } = keeping;
   const { signal } = context;
-  const changes = changesBelow(storeWatch, [namespaces.resource.storagePrefix]);
-  for (let addsOnly = false; !signal.aborted;) {
-    const changed = changes.next();
-    try {
-      await correctNotes(keeping, settings, { addsOnly });
-      if (settings.defaults.enforce.level === 'privileged') break;
-      addsOnly = true;
-      await sleep(clock, pauseMs, signal);
-      await sleep(clock, resyncMs, signal, changed);
-    } catch (error) {
-      if (!signal.aborted)
-        logger.warn("failed to note a namespace's default Pod Security level", { error: errorMessageOf(error) });
-      await sleep(clock, retryMs, signal);
-    }
-  }
-  changes.end();
+  let addsOnly = false;
+  const correct = async (): Promise<NextRound> => {
+    await correctNotes(keeping, settings, { addsOnly });
+    if (settings.defaults.enforce.level === 'privileged') return 'stop';
+    addsOnly = true;
+    return await sleep(clock, pauseMs, signal);
+  };
+  const warning = { logger, message: "failed to note a namespace's default Pod Security level" };
+  const prefixes = [namespaces.resource.storagePrefix];
+  await repeatOnChanges(correct, { storeWatch, prefixes, clock, signal, periodMs: resyncMs, backoff: 5_000, warning });
 }
 
 async function correctNotes(

@@ -6,9 +6,9 @@
  */
 import { randomUUID } from 'node:crypto';
 import { type KubeObject, type Service, applyPatchType, isReason } from '@flotilla/api';
-import { type Clock, type Logger, allEnded, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, type NextRound, allEnded, errorMessageOf, repeat } from '@flotilla/base';
 import { type EtcdClient, prefixRange } from '@flotilla/store-client';
-import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
+import { type StoreWatch, repeatOnChanges } from '../cache/store-watch.ts';
 import type { HealthCheck } from '../discovery/health.ts';
 import type { AddressRange } from '../registry/services/address-range.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -47,7 +47,6 @@ const newServerKey = (): string => `${serverKeyPrefix}${randomUUID()}+int64`;
 const keyTtlSeconds = 15;
 /** Interval between periodic reconciliations, which revert changes that others made to the Service. */
 const repairEveryMs = 60_000;
-const retryMs = 5_000;
 const readinessEveryMs = 5_000;
 /**
  * Interval between readiness checks while the server is not ready. It is short because clients' requests may be refused
@@ -63,20 +62,20 @@ export async function advertiseServer(options: AdvertiseOptions): Promise<void> 
 async function keepService(options: AdvertiseOptions): Promise<void> {
   const { own, context, storeWatch, clock, logger } = options;
   const { signal } = context;
-  const changes = changesBelow(storeWatch, [serverKeyPrefix]);
-  while (!signal.aborted) {
-    const ends = [signal, changes.next()];
-    let pauseMs = repairEveryMs;
-    try {
-      const ready = await readyServers(options.client, options.context.signal);
-      await writeService(options, ready.some(({ port }) => port === own.port) ? ready : [own]);
-    } catch (error) {
-      if (!signal.aborted) logger.warn('failed to reconcile the kubernetes Service', { error: errorMessageOf(error) });
-      pauseMs = retryMs;
-    }
-    await sleep(clock, pauseMs, ...ends);
-  }
-  changes.end();
+  const reconcile = async (): Promise<void> => {
+    const ready = await readyServers(options.client, signal);
+    await writeService(options, ready.some(({ port }) => port === own.port) ? ready : [own]);
+  };
+  const warning = { logger, message: 'failed to reconcile the kubernetes Service' };
+  await repeatOnChanges(reconcile, {
+    storeWatch,
+    prefixes: [serverKeyPrefix],
+    clock,
+    signal,
+    periodMs: repairEveryMs,
+    backoff: 5_000,
+    warning,
+  });
 }
 
 /**
@@ -89,7 +88,7 @@ async function keepPresence(options: AdvertiseOptions): Promise<void> {
   const { signal } = context;
   const presence = createPresence(options);
   let wasReady = true;
-  while (!signal.aborted) {
+  const renew = async (): Promise<NextRound> => {
     try {
       for (const check of Object.values(readiness)) await check(signal);
       await presence.ensure();
@@ -104,8 +103,9 @@ async function keepPresence(options: AdvertiseOptions): Promise<void> {
       wasReady = false;
       await presence.end();
     }
-    await sleep(clock, wasReady ? readinessEveryMs : unreadyEveryMs, signal);
-  }
+    return wasReady ? undefined : { delayMs: unreadyEveryMs };
+  };
+  await repeat(renew, { clock, signal, periodMs: readinessEveryMs });
   await presence.end();
 }
 

@@ -3,8 +3,7 @@
  * possibly concurrently with other servers.
  */
 import { type Kind, type KubeObject, isReason, namespaces, priorityClasses } from '@flotilla/api';
-import { errorMessageOf, sleep } from '@flotilla/base';
-import { changesBelow } from '../cache/store-watch.ts';
+import { repeatOnChanges } from '../cache/store-watch.ts';
 import { buildCreateWrite } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { WriteContext } from '../registry/request.ts';
@@ -44,19 +43,14 @@ export async function createSystemObjects(registry: Registry, context: WriteCont
 export async function keepSystemNamespaces(keeping: Keeping): Promise<void> {
   const { registry, storeWatch, reader, context, clock, logger } = keeping;
   const { signal } = context;
-  const changes = changesBelow(storeWatch, [namespaces.resource.storagePrefix]);
-  while (!signal.aborted) {
-    const changed = changes.next();
-    try {
-      for (const name of namespaceNames)
-        if (!(await reader.get(namespaces, name)))
-          await createIfMissing(registry, namespaces, { metadata: { name } }, context);
-    } catch (error) {
-      if (!signal.aborted) logger.warn('failed to create a system namespace', { error: errorMessageOf(error) });
-    }
-    await sleep(clock, resyncMs, signal, changed);
-  }
-  changes.end();
+  const recreate = async (): Promise<void> => {
+    for (const name of namespaceNames)
+      if (!(await reader.get(namespaces, name)))
+        await createIfMissing(registry, namespaces, { metadata: { name } }, context);
+  };
+  const warning = { logger, message: 'failed to create a system namespace' };
+  const prefixes = [namespaces.resource.storagePrefix];
+  await repeatOnChanges(recreate, { storeWatch, prefixes, clock, signal, periodMs: resyncMs, warning });
 }
 
 /**

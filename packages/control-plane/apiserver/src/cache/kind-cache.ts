@@ -15,12 +15,13 @@ import {
   type Clock,
   InFlightMap,
   type Logger,
+  type NextRound,
   type Randomness,
-  createBackoff,
-  markHandled,
   errorMessageOf,
-  sleep,
+  markHandled,
+  repeat,
   unlessAborted,
+  withAnySignal,
 } from '@flotilla/base';
 import type { Resource } from '@flotilla/api';
 import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/store-client';
@@ -191,15 +192,15 @@ export class KindCache implements Subscriber, History {
    */
   async loadWithRetries(signal: AbortSignal = this.#closed.signal): Promise<void> {
     const { clock, logger, randomness, resource } = this.#options;
-    const backoff = createBackoff({ initialMs: 500, maxMs: 60_000 }, randomness);
-    while (!this.isReady && !signal.aborted && !this.#closed.signal.aborted) {
-      try {
-        await this.loaded(signal);
-      } catch (error) {
-        logger.warn('failed to sync a watch cache', { resource: resource.plural, error: errorMessageOf(error) });
-        await sleep(clock, backoff.nextMs(), signal, this.#closed.signal);
-      }
-    }
+    const warning = { logger, message: 'failed to sync a watch cache', fields: { resource: resource.plural } };
+    const backoff = { initialMs: 500, maxMs: 60_000 };
+    await withAnySignal([signal, this.#closed.signal], (ended) => {
+      const load = async (): Promise<NextRound> => {
+        while (!this.isReady && !ended.aborted) await this.loaded(signal);
+        return 'stop';
+      };
+      return repeat(load, { clock, randomness, signal: ended, periodMs: 0, backoff, warning });
+    });
   }
 
   /**

@@ -7,7 +7,7 @@
  * Invariant: `revision` advances only after all changes up to it have been delivered to their subscribers, and in the
  * same event loop iteration.
  */
-import { type Logger, assert } from '@flotilla/base';
+import { type Logger, type RepeatOptions, Wakeup, assert, repeat } from '@flotilla/base';
 import { type EtcdClient, CompactedError, type KeyValue, type WatchBatch, allKeys } from '@flotilla/store-client';
 
 /** One change of a key. */
@@ -167,27 +167,18 @@ function subscribersOf(subscriptions: ReadonlyMap<string, ReadonlySet<Subscriber
   return found;
 }
 
-export interface StoreChanges {
-  /** Returns a signal that is aborted by the next change. */
-  next(): AbortSignal;
-  end(): void;
+interface ChangeOptions extends RepeatOptions {
+  readonly storeWatch: StoreWatch;
+  readonly prefixes: readonly string[];
 }
 
-/**
- * Lets a reconcile loop wait for changes under the given key prefixes. The loop must call `next` before it reads the
- * state, so that it misses no change.
- */
-export function changesBelow(storeWatch: StoreWatch, prefixes: readonly string[]): StoreChanges {
-  let changed = new AbortController();
-  const wake = (): void => changed.abort();
-  const ends = prefixes.map((prefix) => storeWatch.subscribe(prefix, { onChanges: wake, onLost: wake }));
-  return {
-    next() {
-      changed = new AbortController();
-      return changed.signal;
-    },
-    end() {
-      for (const end of ends) end();
-    },
-  };
+/** Like `repeat`, but a change under one of the key prefixes starts the next round early. */
+export async function repeatOnChanges(round: Parameters<typeof repeat>[0], options: ChangeOptions): Promise<void> {
+  const { storeWatch, prefixes, wakeup = new Wakeup() } = options;
+  const ends = prefixes.map((prefix) => storeWatch.subscribe(prefix, { onChanges: wakeup.wake, onLost: wakeup.wake }));
+  try {
+    await repeat(round, { ...options, wakeup });
+  } finally {
+    for (const end of ends) end();
+  }
 }

@@ -36,7 +36,7 @@ export interface StatusOptions {
   readonly context: WriteContext;
 }
 
-const retryMs = 1_000;
+const requeueDelayMs = 1_000;
 /**
  * The queue name that is reported in the work queue metrics. It is the name of the Kubernetes queue that does most of
  * the same work.
@@ -73,9 +73,9 @@ export function keepStatuses(options: StatusOptions): StatusKeeper {
     waiting.set(name, clock.monotonicMs());
     observer.added();
   };
-  const retry = async (name: string): Promise<void> => {
+  const requeue = async (name: string): Promise<void> => {
     observer.retried();
-    await sleep(clock, retryMs, signal);
+    await sleep(clock, requeueDelayMs, signal);
     enqueue(name);
   };
 
@@ -92,7 +92,7 @@ export function keepStatuses(options: StatusOptions): StatusKeeper {
           name,
           error: errorMessageOf(error),
         });
-        await retry(name);
+        await requeue(name);
       }
       observer.done(clock.monotonicMs() - takenMs);
     }
@@ -135,7 +135,7 @@ export function keepStatuses(options: StatusOptions): StatusKeeper {
           name: definition.metadata.name,
           error: errorMessageOf(error),
         });
-        await retry(definition.metadata.name);
+        await requeue(definition.metadata.name);
       } finally {
         ending.delete(uid);
       }

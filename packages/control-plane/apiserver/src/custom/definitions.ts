@@ -3,7 +3,7 @@
  * store, so all servers serve the same resources after a short delay. Routing, discovery, OpenAPI, REST and gRPC all
  * read this registry.
  */
-import { type Clock, type Logger, errorMessageOf, sleep, unlessAborted } from '@flotilla/base';
+import { type Clock, type Logger, repeat, unlessAborted } from '@flotilla/base';
 import {
   type ConversionOf,
   type CustomResourceDefinition,
@@ -69,8 +69,6 @@ export const wholeWatch = {
   // One unreadable definition must not keep the server from serving the others.
   skipsUnreadable: true,
 } as const;
-
-const retryMs = 500;
 
 /**
  * Returns a fingerprint of the parts of a definition that its kinds depend on. Other changes affect neither the kinds
@@ -174,16 +172,13 @@ export function followDefinitions({
           schemaOf: before.schemaOf,
         });
     },
-    async run(context) {
-      while (!context.signal.aborted) {
-        try {
-          await follow(context);
-        } catch (error) {
-          if (context.signal.aborted) return;
-          logger.warn('failed to sync CustomResourceDefinitions', { error: errorMessageOf(error) });
-          await sleep(clock, retryMs, context.signal);
-        }
-      }
+    run(context) {
+      const warning = { logger, message: 'failed to sync CustomResourceDefinitions' };
+      const { signal } = context;
+      const followOn = async (): Promise<void> => {
+        while (!signal.aborted) await follow(context);
+      };
+      return repeat(followOn, { clock, signal, periodMs: 500, warning });
     },
   };
 }

@@ -2,7 +2,7 @@
  * A client for an external webhook that handles TokenReviews or SubjectAccessReviews. The webhook is configured with a
  * kubeconfig file. Temporary failures are retried.
  */
-import { type Clock, type Randomness, errorCodeOf, createBackoff, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Randomness, errorCodeOf, errorMessageOf, retry } from '@flotilla/base';
 import { type WebhookKubeconfig, loadWebhookKubeconfig } from '@flotilla/base/kubeconfig';
 import type { FlagFiles } from '../config/files.ts';
 import { askJson } from './ask-json.ts';
@@ -58,17 +58,14 @@ export function reviewWebhook(
       ...(server.token !== undefined && { headers: { authorization: `Bearer ${server.token}` } }),
       timeoutMs,
     });
-  return async (spec) => {
-    const backoff = createBackoff({ initialMs: 500, maxMs: 5_000, factor: 1.5 }, randomness);
-    for (let attempt = 1; ; attempt++) {
-      try {
-        return statusOf(await ask(spec), `${apiVersion}, Kind=${kind}`);
-      } catch (error) {
-        if (attempt === attempts || errorCodeOf(error) !== 'SERVER_IN_TROUBLE') throw error;
-      }
-      await sleep(clock, backoff.nextMs());
-    }
-  };
+  return (spec) =>
+    retry(async () => statusOf(await ask(spec), `${apiVersion}, Kind=${kind}`), {
+      clock,
+      randomness,
+      backoff: { initialMs: 500, maxMs: 5_000, factor: 1.5 },
+      maxAttempts: attempts,
+      retries: (error) => errorCodeOf(error) === 'SERVER_IN_TROUBLE',
+    });
 }
 
 /**

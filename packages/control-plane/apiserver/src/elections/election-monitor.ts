@@ -9,7 +9,7 @@
  * accepted.
  */
 import { type ElectionReport, type Lease, builtinElections, leases } from '@flotilla/api';
-import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, type NextRound, Wakeup, errorMessageOf, repeat } from '@flotilla/base';
 import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/store-client';
 import { type StoreChange, type StoreWatch, decodeStoreKey } from '../cache/store-watch.ts';
 import { storedObject } from '../cache/stored-object.ts';
@@ -69,7 +69,7 @@ export class ElectionMonitor {
   #marks: ReadonlySet<string> = new Set();
   /** The keep-alive streams that are open on this server. */
   readonly #streams = new Set<{ readonly lease: bigint }>();
-  #changed = new AbortController();
+  readonly #changed = new Wakeup();
 
   constructor(options: ElectionMonitorOptions) {
     this.#options = options;
@@ -90,7 +90,7 @@ export class ElectionMonitor {
   noteStream(lease: bigint): (ending: { readonly isBroken: boolean }) => void {
     const stream = { lease };
     this.#streams.add(stream);
-    if (this.#marks.has(disconnectedKey(lease))) this.#changed.abort();
+    if (this.#marks.has(disconnectedKey(lease))) this.#changed.wake();
     return ({ isBroken }) => {
       this.#streams.delete(stream);
       if (!isBroken || [...this.#streams].some((other) => other.lease === lease)) return;
@@ -105,7 +105,7 @@ export class ElectionMonitor {
   /** Records changes as they happen and prunes the records of past elections, until the signal is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     const { storeWatch, clock, logger } = this.#options;
-    const wake = (): void => this.#changed.abort();
+    const { wake } = this.#changed;
     const onLeases = (changes: readonly StoreChange[]): void => {
       if (changes.filter((change) => this.#noteLease(change)).length > 0) wake();
       else this.#checkTerm(signal);
@@ -115,20 +115,17 @@ export class ElectionMonitor {
       storeWatch.subscribe(disconnectedPrefix, { onChanges: wake, onLost: wake }),
       storeWatch.subscribe(leasesPrefix, { onChanges: onLeases, onLost: wake }),
     ];
-    signal.addEventListener('abort', wake, { once: true });
-    while (!signal.aborted) {
-      await sleep(clock, gatherMs, signal);
-      if (signal.aborted) break;
-      const { signal: changed } = (this.#changed = new AbortController());
+    const refresh = async (): Promise<NextRound> => {
       try {
         await this.#refresh(signal);
         await pruneLastWinners(this.#options.client, signal);
-        if (!changed.aborted) await new Promise((resolve) => changed.addEventListener('abort', resolve));
+        return undefined;
       } catch (error) {
         logger.debug('failed to read the elections', { error: errorMessageOf(error) });
-        await sleep(clock, termCheckMs, changed);
+        return { delayMs: termCheckMs };
       }
-    }
+    };
+    await repeat(refresh, { clock, signal, periodMs: Infinity, gatherMs, wakeup: this.#changed });
     for (const end of ends) end();
   }
 
@@ -150,7 +147,7 @@ export class ElectionMonitor {
     if (client.endpoints.length === 1 || clock.monotonicMs() - this.#termCheckedMs < termCheckMs) return;
     this.#termCheckedMs = clock.monotonicMs();
     client.kv.range({ key: electionsPrefix, countOnly: true, serializable: true }, { signal }).then(
-      ({ header }) => header.raftTerm !== this.#storeLeader?.term && this.#changed.abort(),
+      ({ header }) => header.raftTerm !== this.#storeLeader?.term && this.#changed.wake(),
       (error: unknown) => logger.debug("failed to read the store's term", { error: errorMessageOf(error) }),
     );
   }

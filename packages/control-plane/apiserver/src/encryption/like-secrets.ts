@@ -42,8 +42,10 @@ export function encryptLikeSecrets(rules: EncryptionRules): LikeSecrets | undefi
   const providers = ruleFor('secrets')?.providers;
   if (!providers) return undefined;
   const chain = [...providers, identity];
-  /** The key prefixes of the resources that are encrypted, that have been seen, and that wait for `run`. */
-  const [encrypted, seen, unchecked] = [new Set<string>(), new Set<string>(), new Set<string>()];
+  /** The key prefixes of the resources that are encrypted, and of those that wait for `run`. */
+  const [encrypted, unchecked] = [new Set<string>(), new Set<string>()];
+  /** Whether each definition had the annotation when it was last seen, by its key prefix. */
+  const annotated = new Map<string, boolean>();
   const wakeup = new Wakeup();
   return {
     providersFor(etcdKey, stored) {
@@ -54,10 +56,10 @@ export function encryptLikeSecrets(rules: EncryptionRules): LikeSecrets | undefi
     },
     noteDefinition({ metadata, spec }) {
       const prefix = `/registry/${spec.group}/${spec.names.plural}/`;
-      const begins = metadata.annotations?.[encryptAnnotation] === 'true' && !encrypted.has(prefix);
-      if ((seen.has(prefix) && !begins) || ruleFor(metadata.name)) return;
-      if (begins) encrypted.add(prefix);
-      seen.add(prefix);
+      const isAnnotated = metadata.annotations?.[encryptAnnotation] === 'true';
+      if (annotated.get(prefix) === isAnnotated || ruleFor(metadata.name)) return;
+      annotated.set(prefix, isAnnotated);
+      if (isAnnotated) encrypted.add(prefix);
       unchecked.add(prefix);
       wakeup.wake();
     },

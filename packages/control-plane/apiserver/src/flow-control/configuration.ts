@@ -15,9 +15,9 @@ import {
   priorityLevelConfigurations,
   timestamp,
 } from '@flotilla/api';
-import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
+import type { Clock, Logger } from '@flotilla/base';
 import type { KindCaches } from '../cache/kind-caches.ts';
-import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
+import { type StoreWatch, repeatOnChanges } from '../cache/store-watch.ts';
 import { parseVersion } from '../cache/version.ts';
 import { buildCreateWrite, buildMergePatchWrite } from '../registry/own-writes.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -35,43 +35,23 @@ export interface FlowConfigurationOptions {
   readonly logger: Logger;
 }
 
-const retryMs = 5_000;
-
 /** Keeps flow control in sync with the stored configuration objects, until the context's signal is aborted. */
 export async function followFlowConfiguration(options: FlowConfigurationOptions): Promise<void> {
   const { control, caches, storeWatch, context, clock, logger } = options;
   const { signal } = context;
-  const changes = changesBelow(
-    storeWatch,
-    [flowSchemas, priorityLevelConfigurations].map(({ resource }) => resource.storagePrefix),
-  );
-  while (!signal.aborted) {
-    const changed = changes.next();
-    try {
-      const levels = await present<PriorityLevelConfiguration>(caches, priorityLevelConfigurations);
-      const schemas = await present<FlowSchema>(caches, flowSchemas);
-      control.configure(levels, schemas);
-      await keep(options, [
-        ...repairs(priorityLevelConfigurations, defaultLevels, levels),
-        ...repairs(flowSchemas, defaultSchemas, schemas),
-        ...danglingMarks(schemas, levels, clock.wallMs()),
-      ]);
-    } catch (error) {
-      if (signal.aborted) break;
-      logger.warn('failed to sync the flow control configuration', { error: errorMessageOf(error) });
-      await sleep(clock, retryMs, signal);
-      continue;
-    }
-    await aborted(AbortSignal.any([signal, changed]));
-  }
-  changes.end();
-}
-
-function aborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve();
-    else signal.addEventListener('abort', () => resolve(), { once: true });
-  });
+  const sync = async (): Promise<void> => {
+    const levels = await present<PriorityLevelConfiguration>(caches, priorityLevelConfigurations);
+    const schemas = await present<FlowSchema>(caches, flowSchemas);
+    control.configure(levels, schemas);
+    await keep(options, [
+      ...repairs(priorityLevelConfigurations, defaultLevels, levels),
+      ...repairs(flowSchemas, defaultSchemas, schemas),
+      ...danglingMarks(schemas, levels, clock.wallMs()),
+    ]);
+  };
+  const warning = { logger, message: 'failed to sync the flow control configuration' };
+  const prefixes = [flowSchemas, priorityLevelConfigurations].map(({ resource }) => resource.storagePrefix);
+  await repeatOnChanges(sync, { storeWatch, prefixes, clock, signal, periodMs: Infinity, backoff: 5_000, warning });
 }
 
 async function present<T extends KubeObject>(caches: KindCaches, { resource }: Kind<T>): Promise<readonly T[]> {

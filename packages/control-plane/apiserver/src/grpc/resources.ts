@@ -272,6 +272,7 @@ async function* watch(
       yield watchResponse(message, info.target, outputs);
       // Do not pause after a full batch, because more events are probably queued.
       const pauseMs = isFullBatch(outputs) ? 0 : nextPauseMs();
+      // oxlint-disable-next-line mechanisms/no-sleep-loop -- a rate limiter
       if (pauseMs > 0) await sleep(systemClock, pauseMs, context.signal);
     }
   } catch (error) {

@@ -3,9 +3,9 @@
  * concurrently.
  */
 import { type ConfigMap, type Kind, configMaps, deepEqual, isReason } from '@flotilla/api';
-import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
+import type { Clock, Logger, NextRound } from '@flotilla/base';
 import type { ClusterReader } from '../admission/plugin.ts';
-import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
+import { type StoreWatch, repeatOnChanges } from '../cache/store-watch.ts';
 import { buildCreateWrite, buildMergePatchWrite } from './own-writes.ts';
 import type { Registry } from './registry.ts';
 import type { WriteContext } from './request.ts';
@@ -27,7 +27,6 @@ const namespace = 'kube-system';
  * example when certificates expire.
  */
 const lookEveryMs = 3_600_000;
-const retryMs = 1_000;
 
 /**
  * Keeps a ConfigMap in `kube-system` up to date, until the context's signal is aborted.
@@ -40,31 +39,26 @@ export async function keepSystemConfigMap(
   { registry, storeWatch, reader, context, clock, logger }: Keeping,
 ): Promise<void> {
   const { signal } = context;
-  const changes = changesBelow(storeWatch, [`${configMaps.resource.storagePrefix}${namespace}/`]);
   const target = { kind: configMaps as unknown as Kind, namespace, name };
-  while (!signal.aborted) {
-    const changed = changes.next();
-    let waitMs = lookEveryMs;
-    try {
-      const present = await reader.get<ConfigMap>(configMaps, name, namespace);
-      const data = wanted(present?.data ?? {});
-      const { apiVersion, kind } = configMaps;
-      if (!present)
-        await registry.write(buildCreateWrite(target, { apiVersion, kind, metadata: { name }, data }), context);
-      else if (!deepEqual(present.data ?? {}, data)) {
-        const { resourceVersion } = present.metadata;
-        await registry.write(buildMergePatchWrite(target, { metadata: { resourceVersion }, data }), context);
-      }
-    } catch (error) {
-      if (signal.aborted) break;
-      // AlreadyExists and Conflict are not logged, because they mean that another API server wrote first. The watch
-      // event for that write triggers the retry at once.
-      if (!isReason(error, 'AlreadyExists') && !isReason(error, 'Conflict')) {
-        logger.warn('failed to reconcile a ConfigMap', { name, error: errorMessageOf(error) });
-      }
-      waitMs = retryMs;
+  const write = async (): Promise<void> => {
+    const present = await reader.get<ConfigMap>(configMaps, name, namespace);
+    const data = wanted(present?.data ?? {});
+    const { apiVersion, kind } = configMaps;
+    if (!present)
+      await registry.write(buildCreateWrite(target, { apiVersion, kind, metadata: { name }, data }), context);
+    else if (!deepEqual(present.data ?? {}, data)) {
+      const { resourceVersion } = present.metadata;
+      await registry.write(buildMergePatchWrite(target, { metadata: { resourceVersion }, data }), context);
     }
-    await sleep(clock, waitMs, signal, changed);
-  }
-  changes.end();
+  };
+  const backoff = 1_000;
+  const reconcile = (): Promise<NextRound> =>
+    write().catch((error: unknown) => {
+      // Another API server has written first, and the watch event for that write starts the next round at once.
+      if (isReason(error, 'AlreadyExists') || isReason(error, 'Conflict')) return { delayMs: backoff };
+      throw error;
+    });
+  const warning = { logger, message: 'failed to reconcile a ConfigMap', fields: { name } };
+  const prefixes = [`${configMaps.resource.storagePrefix}${namespace}/`];
+  await repeatOnChanges(reconcile, { storeWatch, prefixes, clock, signal, periodMs: lookEveryMs, backoff, warning });
 }

@@ -2,7 +2,7 @@
  * Creates the objects that must exist before the API server is ready, and starts the server's background controllers.
  */
 import { setMaxListeners } from 'node:events';
-import { createBackoff, errorMessageOf, sleep, unlessAborted } from '@flotilla/base';
+import { retry, unlessAborted } from '@flotilla/base';
 import { keepDefaultLevels } from '../bootstrap/default-levels.ts';
 import { plainSettings } from '../admission/plugins/pod-security/settings.ts';
 import { followStaticManifests } from '../admission/static/manifests.ts';
@@ -31,19 +31,15 @@ export async function bootstrapSystemObjects(core: Core, abort: AbortSignal | un
   setMaxListeners(0, signal);
   // These writes bypass admission, because webhooks cannot be reached before an API server is ready.
   const context = { ...systemContext(signal), isConsequence: true };
-  const backoff = createBackoff({ initialMs: 100, maxMs: 2_000 }, core.randomness);
-  for (;;) {
-    try {
-      signal.throwIfAborted();
-      // `unlessAborted` is needed because a cache that is waiting for the store ignores the caller's signal.
-      await unlessAborted(ensureSystemObjects(core, context), signal);
-      break;
-    } catch (error) {
-      if (signal.aborted || toFailure(error).isBug) throw error;
-      logger.warn('waiting for the store', { error: errorMessageOf(error) });
-    }
-    await sleep(clock, backoff.nextMs(), signal);
-  }
+  // `unlessAborted` is needed because a cache that is waiting for the store ignores the caller's signal.
+  await retry(() => unlessAborted(ensureSystemObjects(core, context), signal), {
+    clock,
+    signal,
+    randomness: core.randomness,
+    backoff: { initialMs: 100, maxMs: 2_000 },
+    retries: (error) => !toFailure(error).isBug,
+    warning: { logger, message: 'waiting for the store' },
+  });
   core.access.rolesAreReady();
   await Promise.race([Promise.all([core.customResources.complete, core.aggregation.complete]), tasks.stopped]);
 }

@@ -6,7 +6,7 @@
  * Unlike kube-apiserver, it also compacts early if the store grows quickly. Otherwise one large object that is updated
  * in a loop could fill the store's quota within five minutes and block all writes.
  */
-import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, type NextRound, errorMessageOf, repeat } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/store-client';
 
 const compactKey = 'compact_rev_key';
@@ -40,20 +40,22 @@ export async function runCompactor(options: CompactorOptions, signal: AbortSigna
   const checkGrowth = growthCheck(client, signal);
   let last: Round = { version: 0, revision: 0 };
   let dueMs = clock.monotonicMs() + intervalMs;
-  while (!signal.aborted) {
-    await sleep(clock, Math.min(sizeCheckMs, dueMs - clock.monotonicMs()), signal);
-    if (signal.aborted) return;
+  const nextDelayMs = (): number => Math.min(sizeCheckMs, dueMs - clock.monotonicMs());
+  const compact = async (): Promise<NextRound> => {
     const isDue = clock.monotonicMs() >= dueMs;
     try {
       const revision = isDue ? last.revision : await checkGrowth();
-      if (revision === undefined) continue;
-      dueMs = clock.monotonicMs() + intervalMs;
-      last = await compactRound(client, { ...last, revision }, signal);
+      if (revision !== undefined) {
+        dueMs = clock.monotonicMs() + intervalMs;
+        last = await compactRound(client, { ...last, revision }, signal);
+      }
     } catch (error) {
       const level = isDue ? 'warn' : 'debug';
       if (!signal.aborted) logger[level]('failed to compact the store', { error: errorMessageOf(error) });
     }
-  }
+    return { delayMs: nextDelayMs() };
+  };
+  await repeat(compact, { clock, signal, periodMs: sizeCheckMs, initialDelayMs: nextDelayMs() });
 }
 
 /**

@@ -123,6 +123,8 @@ export interface RepeatOptions extends LoopOptions {
   /** The pauses after failed rounds. Default: the period. */
   readonly backoff?: Delays;
   readonly wakeup?: Wakeup;
+  /** A pause before every round that no wake shortens, so that one round handles a burst of wakes. Default: none. */
+  readonly gatherMs?: number;
   /** Default: a failed round ends the loop with its error. */
   readonly warning?: FailureWarning;
 }
@@ -138,6 +140,8 @@ export async function repeat(round: () => Promise<NextRound> | NextRound, option
   const isAborted = (): boolean => signal?.aborted === true;
   if (initialDelayMs !== undefined) await pause(initialDelayMs, options, wakeup?.arm());
   while (!isAborted()) {
+    if (options.gatherMs !== undefined) await sleep(options.clock, options.gatherMs, signal);
+    if (isAborted()) return;
     const woken = wakeup?.arm();
     let delayMs: number;
     try {

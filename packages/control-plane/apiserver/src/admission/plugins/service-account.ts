@@ -13,7 +13,7 @@ import {
   namedObjects,
   serviceAccounts,
 } from '@flotilla/api';
-import { type Clock, type Randomness, sleep } from '@flotilla/base';
+import { type Clock, type Randomness, poll } from '@flotilla/base';
 import {
   type AdmissionAttributes,
   type AdmissionPlugin,
@@ -87,12 +87,8 @@ export function serviceAccount({ clock, randomness, givesTokens }: AccountDepend
   };
 }
 
-/**
- * Maximum number of lookups of the ServiceAccount `default`. Retries are needed because the controller creates that
- * account shortly after its namespace.
- */
-const triesMax = 10;
-const retryMs = 100;
+/** The controller creates the ServiceAccount `default` shortly after its namespace, so its lookup is repeated. */
+const defaultAccountWait = { interval: 100, timeoutMs: 900 };
 
 /**
  * Looks up a pod's ServiceAccount, and rejects the request if it does not exist. For the name `default`, returns
@@ -104,14 +100,13 @@ async function accountOf(
   { name, clock }: { readonly name: string; readonly clock: Clock },
 ): Promise<ServiceAccount | undefined> {
   const { namespace } = attributes;
-  for (let tries = 1; ; tries++) {
-    const account = await cluster.get(serviceAccounts, name, namespace);
-    if (account) return account;
-    const isMade = name === 'default' && (await cluster.get(serviceAccounts, name, 'kube-system')) !== undefined;
-    if (name === 'default' && !isMade) return undefined;
-    if (name !== 'default' || tries === triesMax) break;
-    await sleep(clock, retryMs);
+  const find = () => cluster.get(serviceAccounts, name, namespace);
+  let account = await find();
+  if (!account && name === 'default') {
+    if (!(await cluster.get(serviceAccounts, name, 'kube-system'))) return undefined;
+    account = await poll(find, { clock, ...defaultAccountWait });
   }
+  if (account) return account;
   throw admissionRejection(
     attributes,
     `error looking up service account ${namespace}/${name}: serviceaccount ${JSON.stringify(name)} not found`,

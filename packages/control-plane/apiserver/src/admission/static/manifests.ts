@@ -9,7 +9,7 @@ import {
   type Logger,
   errorMessageOf,
   isRecord,
-  sleep,
+  repeat,
   stringifyExactJson,
   systemClock,
   systemRandomness,
@@ -78,13 +78,13 @@ export async function followStaticManifests(
   signal: AbortSignal,
 ): Promise<void> {
   let logged: string | undefined;
-  while (!signal.aborted) {
+  const reload = async (): Promise<void> => {
     const problem = await manifests.reload().then((hasChanged) => void (hasChanged && onChange()), errorMessageOf);
     if (problem !== undefined && problem !== logged)
       logger.error('keeping the previous static admission manifests', { error: problem });
     logged = problem;
-    await sleep(clock, reloadIntervalMs, signal);
-  }
+  };
+  await repeat(reload, { clock, signal, periodMs: reloadIntervalMs });
 }
 
 async function parseManifests(files: ManifestFiles, kinds: readonly Kind[]): Promise<readonly Manifest[]> {

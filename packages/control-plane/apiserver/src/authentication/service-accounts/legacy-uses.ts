@@ -4,13 +4,13 @@
  * does not affect the request.
  */
 import { type Kind, type Secret, formatDate, legacyTokenLabels, legacyTokenTracking, secrets } from '@flotilla/api';
-import { type Clock, createBoundedMap, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, Wakeup, createBoundedMap, errorMessageOf, repeat } from '@flotilla/base';
 import { buildMergePatchWrite } from '../../registry/own-writes.ts';
 import { type Data, type Keeping, keepSystemConfigMap } from '../../registry/system-config-map.ts';
 
 const dayMs = 86_400_000;
 /** Minimum interval between two attempts to write the last-used label of the same Secret. */
-const retryMs = 60_000;
+const labelIntervalMs = 60_000;
 /**
  * Maximum number of Secrets that are queued for a label update. If the queue is full, a use is dropped, and a later use
  * of the token is recorded instead.
@@ -30,18 +30,17 @@ export function legacyUses(clock: Clock): LegacyUses {
   /** The queued label updates, by Secret UID. Each entry has the Secret and the day on which its token was used. */
   const waiting = new Map<string, Use>();
   const notedAtMs = createBoundedMap<string, number>(waitingMax);
-  let noted = new AbortController();
+  const wakeup = new Wakeup();
 
-  const writeLabels = async (keeping: Keeping): Promise<void> => {
+  const writeLabels = (keeping: Keeping): Promise<void> => {
     const { signal } = keeping.context;
-    while (!signal.aborted) {
-      noted = new AbortController();
+    const writeWaiting = async (): Promise<void> => {
       for (const [uid, use] of waiting) {
         waiting.delete(uid);
         if (!signal.aborted) await writeLabel(use, keeping);
       }
-      await sleep(clock, dayMs, signal, noted.signal);
-    }
+    };
+    return repeat(writeWaiting, { clock, signal, periodMs: dayMs, wakeup });
   };
   const withSince = (present: Data): Data =>
     isDay(present['since'] ?? '') ? present : { ...present, since: formatDate(clock.wallMs()) };
@@ -54,10 +53,11 @@ export function legacyUses(clock: Clock): LegacyUses {
       // A last-used label with tomorrow's date is also left unchanged, because another API server's clock may already
       // be past midnight. Otherwise the two servers would keep overwriting each other's label.
       if (lastUsed === day || lastUsed === formatDate(nowMs + dayMs)) return;
-      if (clock.monotonicMs() < (notedAtMs.get(uid) ?? -Infinity) + retryMs || waiting.size >= waitingMax) return;
+      if (clock.monotonicMs() < (notedAtMs.get(uid) ?? -Infinity) + labelIntervalMs || waiting.size >= waitingMax)
+        return;
       notedAtMs.set(uid, clock.monotonicMs());
       waiting.set(uid, { secret, day });
-      noted.abort();
+      wakeup.wake();
     },
     async run(keeping) {
       await Promise.all([writeLabels(keeping), keepSystemConfigMap(legacyTokenTracking.name, withSince, keeping)]);

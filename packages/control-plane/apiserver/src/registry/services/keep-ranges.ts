@@ -4,7 +4,7 @@
  * only this ServiceCIDR covers.
  */
 import { type ServiceCIDR, deepEqual, ipAddresses, isReady, isReason, serviceCidrs, timestamp } from '@flotilla/api';
-import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, Wakeup, repeat } from '@flotilla/base';
 import { prefixRange } from '@flotilla/store-client';
 import { decodableObjects } from '../../cache/version.ts';
 import type { StoreWatch } from '../../cache/store-watch.ts';
@@ -18,7 +18,6 @@ const ownName = 'kubernetes';
 const finalizer = 'networking.k8s.io/service-cidr-finalizer';
 /** Interval between repairs of the IP and node port allocations, the same as in Kubernetes. */
 const repairEveryMs = 180_000;
-const retryMs = 5_000;
 
 export interface KeepRangesOptions extends RepairOptions {
   readonly storeWatch: StoreWatch;
@@ -62,10 +61,10 @@ export async function ensureOwnRange(
 export async function keepRanges(options: KeepRangesOptions): Promise<void> {
   const { context, storeWatch, clock, logger } = options;
   const { signal } = context;
-  let changed = new AbortController();
+  const wakeup = new Wakeup();
   /** Whether a terminating range still has addresses in use. */
   let isWaiting = false;
-  const wake = (): void => changed.abort();
+  const { wake } = wakeup;
   const wakeIfWaiting = (): void => {
     if (isWaiting) wake();
   };
@@ -74,21 +73,14 @@ export async function keepRanges(options: KeepRangesOptions): Promise<void> {
     storeWatch.subscribe(ipAddresses.resource.storagePrefix, { onChanges: wakeIfWaiting, onLost: wakeIfWaiting }),
   ];
   let repairedMs = -Infinity;
-  while (!signal.aborted) {
-    changed = new AbortController();
-    let pauseMs = repairEveryMs;
-    try {
-      isWaiting = await settleRanges(options);
-      if (clock.monotonicMs() - repairedMs >= repairEveryMs) {
-        repairedMs = clock.monotonicMs();
-        await repairAllocations(options);
-      }
-    } catch (error) {
-      if (!signal.aborted) logger.warn('failed to repair Service IP allocations', { error: errorMessageOf(error) });
-      pauseMs = retryMs;
-    }
-    await sleep(clock, pauseMs, signal, changed.signal);
-  }
+  const settle = async (): Promise<void> => {
+    isWaiting = await settleRanges(options);
+    if (clock.monotonicMs() - repairedMs < repairEveryMs) return;
+    repairedMs = clock.monotonicMs();
+    await repairAllocations(options);
+  };
+  const warning = { logger, message: 'failed to repair Service IP allocations' };
+  await repeat(settle, { clock, signal, periodMs: repairEveryMs, backoff: 5_000, wakeup, warning });
   for (const unsubscribe of subscriptions) unsubscribe();
 }
 
