@@ -11,7 +11,7 @@ import {
   isAlreadyExists,
   unlessNotFound,
 } from '@flotilla/api-client';
-import { type Clock, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, createTaskGroup, errorMessageOf, poll, repeat } from '@flotilla/base';
 import { chaosNamespace as namespace } from './namespace.ts';
 import { podSpec } from './workload.ts';
 
@@ -121,12 +121,8 @@ export function startGangs(api: ApiClient, uid: string, clock: Clock): Gangs {
     }
     await remove(garbage, signal);
   };
-  tasks.run('gangs', async (signal) => {
-    while (!signal.aborted) {
-      await step(signal).catch((error: unknown) => (lastError = errorMessageOf(error)));
-      await sleep(clock, pollMs, signal);
-    }
-  });
+  const onError = (error: unknown): void => void (lastError = errorMessageOf(error));
+  tasks.run('gangs', (signal) => repeat(() => step(signal).catch(onError), { clock, signal, periodMs: pollMs }));
 
   const claims = createInformer(api, resourceClaims, { namespace, clock });
   claims.start(tasks);
@@ -145,12 +141,11 @@ export function startGangs(api: ApiClient, uid: string, clock: Clock): Gangs {
 
   return {
     async finish(signal) {
-      const [before, endMs] = [placed, clock.monotonicMs() + settleMs];
+      const before = placed;
       const partlyBound = (): readonly string[] =>
         [...waiting].flatMap(([gang, bound]) => (bound > 0 && bound < gangSize ? gang : []));
-      while ((placed === before || partlyBound().length > 0) && clock.monotonicMs() < endMs && !signal.aborted) {
-        await sleep(clock, pollMs, signal);
-      }
+      const isOver = (): boolean => (placed > before && partlyBound().length === 0) || signal.aborted;
+      await poll(isOver, { clock, interval: pollMs, timeoutMs: settleMs, wakeSignal: signal });
       const found = {
         placed,
         partlyBound: partlyBound(),

@@ -4,7 +4,7 @@
  */
 import { type Annotation, namespaces } from '@flotilla/api';
 import { type ApiClient, isAlreadyExists, isConflict, isNotFound, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, errorMessageOf, sleep, systemClock } from '@flotilla/base';
+import { OperatingError, errorMessageOf, poll, systemClock } from '@flotilla/base';
 import { processIdentity } from '@flotilla/cluster';
 
 export const chaosNamespace = 'flotilla-chaos';
@@ -55,20 +55,20 @@ export async function claimNamespace(api: ApiClient, signal: AbortSignal): Promi
 export async function deleteNamespace(api: ApiClient, uid: string, signal: AbortSignal): Promise<void> {
   const client = api.resource(namespaces);
   let reason = 'it is still terminating';
-  while (!signal.aborted) {
+  const isGone = async (): Promise<boolean> => {
     try {
       const { metadata } = await client.get({ name: chaosNamespace }, { signal });
-      if (metadata.uid !== uid) return;
+      if (metadata.uid !== uid) return true;
       if (!metadata.deletionTimestamp)
         await client.delete({ name: chaosNamespace }, { preconditions: { uid } }, { signal });
     } catch (error) {
-      if (isNotFound(error)) return;
+      if (isNotFound(error)) return true;
       if (!signal.aborted && !isConflict(error)) reason = errorMessageOf(error);
     }
-    await sleep(systemClock, pollMs, signal);
-  }
-  throw new OperatingError(
-    'CLEANUP_FAILED',
-    `namespace ${chaosNamespace} is not deleted yet (${reason}); the next run deletes it`,
-  );
+    return false;
+  };
+  await poll(isGone, { clock: systemClock, signal, interval: pollMs }).catch(() => {
+    const text = `namespace ${chaosNamespace} is not deleted yet (${reason}); the next run deletes it`;
+    throw new OperatingError('CLEANUP_FAILED', text);
+  });
 }

@@ -6,7 +6,7 @@
  * if that of each key is, so a key's calls are checked and forgotten as soon as the last of them has returned.
  */
 import { setMaxListeners } from 'node:events';
-import { type Clock, createTaskGroup, decodeUtf8, errorCodeOf, sleep, systemRandomness } from '@flotilla/base';
+import { type Clock, createTaskGroup, decodeUtf8, errorCodeOf, repeat, systemRandomness } from '@flotilla/base';
 import type { AdminClients } from '@flotilla/cluster';
 import {
   type Operation,
@@ -90,13 +90,12 @@ export function startRegisterClients(members: readonly Kv[], uid: string, clock:
     if (++register.ended === callsPerKey) check(register.calls);
   };
   for (const [client, kv] of clients.entries()) {
-    tasks.run(`client ${client}`, async (signal) => {
-      while (!signal.aborted) {
-        await callOnce(kv, client);
-        const delayMs = intervalMs - (clock.monotonicMs() % intervalMs) + systemRandomness.next() * jitterMs;
-        await sleep(clock, Math.ceil(delayMs), signal);
-      }
-    });
+    const round = async (): Promise<{ delayMs: number }> => {
+      await callOnce(kv, client);
+      const delayMs = intervalMs - (clock.monotonicMs() % intervalMs) + systemRandomness.next() * jitterMs;
+      return { delayMs: Math.ceil(delayMs) };
+    };
+    tasks.run(`client ${client}`, (signal) => repeat(round, { clock, signal, periodMs: intervalMs }));
   }
   return {
     hasFailed: () => failure !== undefined,

@@ -2,7 +2,7 @@
  * Runs one step of `flotilla chaos`: disrupts a leader, waits until another replica takes over, and waits until
  * the cluster is fully healthy again.
  */
-import { type Clock, OperatingError, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, createTaskGroup, errorMessageOf, poll, repeat, sleep } from '@flotilla/base';
 import {
   type AdminClients,
   type KnownProcess,
@@ -109,7 +109,9 @@ export async function runStep(options: StepOptions): Promise<void> {
 
 /** Renews a member's partition until `healing` is aborted, and resolves when the last renewal has expired. */
 async function sustainPartition(member: KnownProcess, clock: Clock, healing: AbortSignal): Promise<void> {
-  while (!healing.aborted && signalProcess(member, partitionRequest.signal)) await sleep(clock, partitionRenewalMs);
+  // The pause ignores `healing`, so that the time since the last renewal is known.
+  const renew = (): boolean => !healing.aborted && signalProcess(member, partitionRequest.signal);
+  await repeat(() => (renew() ? undefined : 'stop'), { clock, periodMs: partitionRenewalMs });
   await sleep(clock, partitionRequest.durationMs - partitionRenewalMs);
 }
 
@@ -185,13 +187,14 @@ async function waitFor(
 ): Promise<void> {
   const { clock, running, limitMs, pollMs, signal } = options;
   const deadlineMs = clock.monotonicMs() + limitMs;
-  for (;;) {
+  const isClear = async (): Promise<boolean> => {
     const obstacles = await check().catch((error: unknown) => [errorMessageOf(error)]);
     signal.throwIfAborted();
-    if (obstacles.length === 0) return;
+    if (obstacles.length === 0) return true;
     running();
     if (clock.monotonicMs() > deadlineMs)
       throw new OperatingError('NO_RECOVERY', `after ${limitMs / 1000} s, ${obstacles.join('; ')}`);
-    await sleep(clock, pollMs, signal);
-  }
+    return false;
+  };
+  await poll(isClear, { clock, signal, interval: pollMs });
 }

@@ -1,5 +1,5 @@
 /** Carries out a run of `flotilla chaos`: starts the load, injects the faults, verifies the result and cleans up. */
-import { createTaskGroup, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
+import { createTaskGroup, errorMessageOf, repeat, sleep, timeoutSignal } from '@flotilla/base';
 import { findLeader, leaderRoles } from '@flotilla/local-cluster/leaders';
 import { type GangVerification, startGangs } from './gangs.ts';
 import type { Guard } from './guard.ts';
@@ -108,6 +108,7 @@ async function attackAndVerify(
       await runStep({ ...run, ...step, workload, onEvent });
       if (workload.unverifiedWrites() >= batchWrites)
         batches = addVerifications(batches, verifyHistory(await workload.takeBatch(timeoutSignal(cleanupTimeoutMs))));
+      // oxlint-disable-next-line mechanisms/no-sleep-loop -- the rest is a part of the schedule's step
       await sleep(clock, step.restMs, signal, commandEnded.signal);
       if (commandEnded.signal.aborted || clock.monotonicMs() >= endMs || !batches.ok || registers.hasFailed()) break;
     }
@@ -145,14 +146,12 @@ function observeLeaders(run: Run): { close(): Promise<void> } {
   const tasks = createTaskGroup();
   const { processes } = run.running();
   for (const role of leaderRoles) {
-    tasks.run(role, async (signal) => {
-      while (!signal.aborted) {
-        // The query is expected to fail while the store has no leader.
-        const [found] = await Promise.allSettled([findLeader(role, { ...run, processes, signal })]);
-        if (found.status === 'fulfilled' && found.value) run.recording.addLeader(role, found.value);
-        await sleep(run.clock, leaderPollMs, signal);
-      }
-    });
+    const observe = async (): Promise<void> => {
+      // The query is expected to fail while the store has no leader.
+      const [found] = await Promise.allSettled([findLeader(role, { ...run, processes, signal: tasks.signal })]);
+      if (found.status === 'fulfilled' && found.value) run.recording.addLeader(role, found.value);
+    };
+    tasks.run(role, (signal) => repeat(observe, { clock: run.clock, signal, periodMs: leaderPollMs }));
   }
   return tasks;
 }

@@ -5,9 +5,10 @@
  */
 import { type KubeObject, configMaps, pods, replicaSets } from '@flotilla/api';
 import { type ApiClient, parseResourceVersion, unlessNotFound } from '@flotilla/api-client';
-import { type Clock, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type NextRound, createTaskGroup, errorMessageOf, poll, repeat, sleep } from '@flotilla/base';
 import type { AdminClients } from '@flotilla/cluster';
 import { chaosNamespace as namespace } from './namespace.ts';
+import { type Operation, Probe } from './probe.ts';
 import type { Write, WriteHistory } from './verify.ts';
 
 const probeNames = ['writes', 'scheduling', 'controllers'] as const;
@@ -35,16 +36,6 @@ export interface Workload {
   close(): Promise<void>;
 }
 
-interface Probe {
-  /** The monotonic time at which the probe's last successful operation began. */
-  succeededMs: number;
-  longestMs: number;
-  lastError: string | undefined;
-  readonly onLatency?: (tookMs: number) => void;
-}
-
-const unusedProbe: Probe = { succeededMs: -Infinity, longestMs: 0, lastError: undefined };
-
 /** An object that was verified, or that a failed attempt may have left behind. */
 interface Garbage {
   readonly kind: 'configMaps' | 'pods' | 'replicaSets';
@@ -53,6 +44,7 @@ interface Garbage {
 
 /** The time between two operations of a probe. */
 const intervalsMs: Pauses = { writes: 50, scheduling: 200, controllers: 200 };
+const noPauses: Pauses = { writes: 0, scheduling: 0, controllers: 0 };
 const pollMs = 25;
 /**
  * How long to wait at the end of a batch for the remaining watch events. Events that have not arrived by then are
@@ -71,8 +63,8 @@ export function startWorkload(
   const events: Write[] = [];
   let verifiedRevision = 0;
   const garbage: Garbage[] = [];
-  const timed = (name: ProbeName): Probe => ({ ...unusedProbe, onLatency: (tookMs) => onLatency(name, tookMs) });
-  const probes = { writes: timed('writes'), scheduling: timed('scheduling'), controllers: timed('controllers') };
+  const probes = { writes: new Probe(), scheduling: new Probe(), controllers: new Probe() };
+  const longestMs = { ...noPauses };
   const abandon = (kind: Garbage['kind'], name: string) => (error: unknown) => {
     garbage.push({ kind, name });
     throw error;
@@ -97,20 +89,17 @@ export function startWorkload(
     // every write of the probes.
     const { resourceVersion } = await api.resource(configMaps).list({ namespace, signal });
     for (const name of probeNames) {
-      probing.run(name, (stopped) =>
-        repeat(operations[name], probes[name], { intervalMs: intervalsMs[name], clock, signal: stopped }),
-      );
+      const record = (tookMs: number): void => {
+        onLatency(name, tookMs);
+        longestMs[name] = Math.max(longestMs[name], Math.round(tookMs));
+      };
+      const options = { clock, periodMs: intervalsMs[name], failurePauseMs: pollMs, onLatency: record };
+      probing.run(name, (stopped) => probes[name].run(operations[name], { ...options, signal: stopped }));
     }
     await watchWrites(api, { resourceVersion, onEvent: (event) => events.push(event), clock, signal });
   });
   watching.stopped.catch((error: unknown) => (probes.writes.lastError = errorMessageOf(error)));
-  probing.run('garbage', (signal) =>
-    repeat(
-      () => deleteGarbage(api, garbage, { clock, signal }),
-      { ...unusedProbe },
-      { intervalMs: 1000, clock, signal },
-    ),
-  );
+  probing.run('garbage', (signal) => deleteGarbage(api, garbage, { clock, signal }));
   const takeHistory = async (maxRevision: number, signal: AbortSignal): Promise<WriteHistory> => {
     const count = acknowledged.length;
     const read = await readStoredWrites(etcd, signal);
@@ -119,10 +108,9 @@ export function startWorkload(
     const stored = read.stored.filter(({ revision }) => revision > verifiedRevision && revision <= endRevision);
     const lastRevision = stored.reduce((last, write) => Math.max(last, write.revision), 0);
     const deadlineMs = clock.monotonicMs() + watchCatchUpMs;
-    while (!events.some((event) => event.revision >= lastRevision) && stored.length > 0) {
-      if (signal.aborted || clock.monotonicMs() > deadlineMs) break;
-      await sleep(clock, pollMs, signal);
-    }
+    const hasCaughtUp = (): boolean => stored.length === 0 || events.some((event) => event.revision >= lastRevision);
+    const polling = { clock, interval: pollMs, wakeSignal: signal };
+    await poll(() => hasCaughtUp() || signal.aborted || clock.monotonicMs() > deadlineMs, polling);
     // The batch ends at a position and not at a revision, so that it includes an event that has overtaken its own.
     const delivered = events.splice(0, events.findLastIndex(({ revision }) => revision <= endRevision) + 1);
     verifiedRevision = endRevision;
@@ -134,19 +122,12 @@ export function startWorkload(
     takeBatch: (signal) => takeHistory(acknowledged.at(-1)?.revision ?? verifiedRevision, signal),
     stalledSince: (atMs) =>
       probeNames
-        .filter((name) => probes[name].succeededMs < atMs)
+        .filter((name) => probes[name].lastSuccess.beganMs < atMs)
         .map((name) => `${name} did not succeed (${probes[name].lastError ?? 'no error was returned'})`),
     takePauses() {
-      const take = (probe: Probe): number => {
-        const { longestMs } = probe;
-        probe.longestMs = 0;
-        return Math.round(longestMs);
-      };
-      return {
-        writes: take(probes.writes),
-        scheduling: take(probes.scheduling),
-        controllers: take(probes.controllers),
-      };
+      const pauses = { ...longestMs };
+      Object.assign(longestMs, noPauses);
+      return pauses;
     },
     async finish(signal) {
       await probing.close();
@@ -159,40 +140,9 @@ export function startWorkload(
   };
 }
 
-/**
- * One attempt at a probe's operation. Each attempt gets a new number for its object's name, so that a retry never
- * conflicts with an object from an attempt whose response was lost.
- */
-type Operation = (number: number, signal: AbortSignal) => Promise<void>;
-
 interface Waiting {
   readonly clock: Clock;
   readonly signal: AbortSignal;
-}
-
-async function repeat(
-  operation: Operation,
-  probe: Probe,
-  { intervalMs, clock, signal }: Waiting & { readonly intervalMs: number },
-): Promise<void> {
-  let firstAttemptMs: number | undefined;
-  for (let number = 1; !signal.aborted; number++) {
-    const attemptMs = clock.monotonicMs();
-    firstAttemptMs ??= attemptMs;
-    try {
-      await operation(number, signal);
-      const tookMs = clock.monotonicMs() - firstAttemptMs;
-      probe.onLatency?.(tookMs);
-      probe.longestMs = Math.max(probe.longestMs, tookMs);
-      probe.succeededMs = attemptMs;
-      probe.lastError = undefined;
-      firstAttemptMs = undefined;
-      await sleep(clock, intervalMs, signal);
-    } catch (error) {
-      probe.lastError = errorMessageOf(error);
-      await sleep(clock, pollMs, signal);
-    }
-  }
 }
 
 /** Empties the list faster than the probes fill it, but without a burst that would show in their latencies. */
@@ -202,11 +152,16 @@ async function deleteGarbage(api: ApiClient, garbage: Garbage[], { clock, signal
     pods: api.resource(pods),
     replicaSets: api.resource(replicaSets),
   };
-  for (let next = garbage[0]; next && !signal.aborted; next = garbage[0]) {
-    await unlessNotFound<unknown>(clients[next.kind].delete({ namespace, name: next.name }, {}, { signal }));
+  const deleteNext = async (): Promise<NextRound> => {
+    const [next] = garbage;
+    if (!next) return { delayMs: 1000 };
+    const deletion = clients[next.kind].delete({ namespace, name: next.name }, {}, { signal });
+    const [{ status }] = await Promise.allSettled([unlessNotFound<unknown>(deletion)]);
+    if (status === 'rejected') return { delayMs: pollMs };
     garbage.shift();
-    await sleep(clock, intervalsMs.writes / 5, signal);
-  }
+    return undefined;
+  };
+  await repeat(deleteNext, { clock, signal, periodMs: intervalsMs.writes / 5 });
 }
 
 function toWrite({ metadata }: KubeObject): Write {
@@ -223,7 +178,7 @@ async function watchWrites(
 ): Promise<void> {
   const { onEvent, clock, signal } = options;
   let { resourceVersion } = options;
-  while (!signal.aborted) {
+  const watch = async (): Promise<void> => {
     try {
       for await (const { type, object } of api.resource(configMaps).watch({ namespace, resourceVersion, signal })) {
         resourceVersion = object.metadata.resourceVersion ?? resourceVersion;
@@ -234,8 +189,8 @@ async function watchWrites(
       // as missing.
       if (!(error instanceof Error)) throw error;
     }
-    await sleep(clock, pollMs, signal);
-  }
+  };
+  await repeat(watch, { clock, signal, periodMs: pollMs });
 }
 
 /**
@@ -278,17 +233,16 @@ export const podSpec = {
   terminationGracePeriodSeconds: 0,
 };
 
+/** Waits until a field of an object that was just created is set. */
+async function pollAfterPause(readField: () => Promise<unknown>, clock: Clock, signal: AbortSignal): Promise<void> {
+  await sleep(clock, pollMs, signal);
+  await poll(async () => Boolean(await readField()), { clock, signal, interval: pollMs });
+}
+
 async function schedulePod(api: ApiClient, name: string, { clock, signal }: Waiting): Promise<void> {
   const client = api.resource(pods);
-  let pod = await client.create(
-    { apiVersion: 'v1', kind: 'Pod', metadata: { namespace, name }, spec: podSpec },
-    { signal },
-  );
-  while (!pod.spec.nodeName) {
-    await sleep(clock, pollMs, signal);
-    signal.throwIfAborted();
-    pod = await client.get({ namespace, name }, { signal });
-  }
+  await client.create({ apiVersion: 'v1', kind: 'Pod', metadata: { namespace, name }, spec: podSpec }, { signal });
+  await pollAfterPause(async () => (await client.get({ namespace, name }, { signal })).spec.nodeName, clock, signal);
   await client.delete({ namespace, name }, { gracePeriodSeconds: 0 }, { signal });
 }
 
@@ -300,14 +254,8 @@ async function reconcileReplicaSet(api: ApiClient, name: string, { clock, signal
   const client = api.resource(replicaSets);
   const labels = { set: name };
   const spec = { replicas: 0, selector: { matchLabels: labels }, template: { metadata: { labels }, spec: podSpec } };
-  let set = await client.create(
-    { apiVersion: 'apps/v1', kind: 'ReplicaSet', metadata: { namespace, name }, spec },
-    { signal },
-  );
-  while (!set.status?.observedGeneration) {
-    await sleep(clock, pollMs, signal);
-    signal.throwIfAborted();
-    set = await client.get({ namespace, name }, { signal });
-  }
+  await client.create({ apiVersion: 'apps/v1', kind: 'ReplicaSet', metadata: { namespace, name }, spec }, { signal });
+  const read = async () => (await client.get({ namespace, name }, { signal })).status?.observedGeneration;
+  await pollAfterPause(read, clock, signal);
   await client.delete({ namespace, name }, {}, { signal });
 }
