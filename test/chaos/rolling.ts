@@ -2,13 +2,13 @@
  * Rolls a Deployment repeatedly, and during each rollout kills the current leaders of the store, the scheduler and the
  * controller manager in turn. Every rollout must complete, and must create exactly the expected number of pods.
  */
+import { setTimeout as pause } from 'node:timers/promises';
 import type { Pod } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import { type Cluster, type Teardown, exampleManifest, startCluster } from '../support/cluster.ts';
 import { isReady, readLeaseHolder, leadingStore, listPods, untilReady } from '../support/objects.ts';
 import { watchPods } from '../support/pod-history.ts';
-import { pause } from './pause.ts';
 
 export interface RollingOptions {
   readonly seed: number;

@@ -1,6 +1,6 @@
 /** Helpers for calling the store while its members are being stopped and started, when any call may fail. */
+import { setTimeout as pause } from 'node:timers/promises';
 import { RpcError } from '@flotilla/wire';
-import { pause } from '../pause.ts';
 
 /** How long a client waits for a response, in milliseconds. */
 export const callTimeoutMs = 3000;

@@ -3,6 +3,7 @@
  * members are stopped and started.
  */
 import { setMaxListeners } from 'node:events';
+import { setTimeout as pause } from 'node:timers/promises';
 import { putRequest } from '@flotilla/simulator';
 import { clampInteger } from '@flotilla/wire';
 import { insistently } from './attempts.ts';
@@ -11,7 +12,6 @@ import { type HousekeepingOptions, keepHouse, visit } from './housekeeping.ts';
 import { KeyClient, type Work } from './key-clients.ts';
 import { keepLeases } from './lease-clients.ts';
 import { type Memory, createMemory } from './history.ts';
-import { pause } from '../pause.ts';
 import type { Stage } from '../testbed/testbed.ts';
 import { followEverything } from './watchers.ts';
 

@@ -2,11 +2,11 @@
  * Runs maintenance on the store while the clients write: compactions at random revisions, which may overtake slow
  * watchers, and defragmentations. Also runs short-lived watchers.
  */
+import { setTimeout as pause } from 'node:timers/promises';
 import { attempt, callTimeoutMs } from './attempts.ts';
 import type { ChangeName, Counts } from '../faults/counts.ts';
 import type { Work } from './key-clients.ts';
 import { shownBefore } from './history.ts';
-import { pause } from '../pause.ts';
 import { followEverything } from './watchers.ts';
 
 /** Maximum pause between two maintenance operations, in milliseconds. */

@@ -1,4 +1,5 @@
 /** Chaos clients that read and write keys, and record each request and its response. */
+import { setTimeout as pause } from 'node:timers/promises';
 import type { Compare, EtcdInput, KeyInterval, KeyOperation } from '@flotilla/linearizability';
 import { rangeOutput, rangeRequest } from '@flotilla/simulator';
 import { RpcError } from '@flotilla/wire';
@@ -6,7 +7,6 @@ import { attempt, callTimeoutMs } from './attempts.ts';
 import { call } from './calls.ts';
 import type { Callers } from './callers.ts';
 import { type Memory, type PastRead, shownBefore } from './history.ts';
-import { pause } from '../pause.ts';
 import type { Stage } from '../testbed/testbed.ts';
 
 const keys = 16;

@@ -1,4 +1,5 @@
 /** Chaos clients that grant and renew leases, and record until when the store guaranteed each lease. */
+import { setTimeout as pause } from 'node:timers/promises';
 import { leaseName, rangeRequest } from '@flotilla/simulator';
 import type { TestClient } from '@flotilla/store-server/test/support/cluster';
 import { RpcError, clampInteger, fromId } from '@flotilla/wire';
@@ -6,7 +7,6 @@ import { attempt, callTimeoutMs, insistently } from './attempts.ts';
 import { call } from './calls.ts';
 import type { Work } from './key-clients.ts';
 import type { Memory, Tenancy } from './history.ts';
-import { pause } from '../pause.ts';
 
 const leaseTtlSeconds = 2;
 

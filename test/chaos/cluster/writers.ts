@@ -2,8 +2,8 @@
  * Runs one ConfigMap writer and one leader election candidate against each API server. The test process can reach the
  * servers on both sides of a partition.
  */
+import { setMaxListeners } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { setTimeout as delay } from 'node:timers/promises';
 import { configMaps } from '@flotilla/api';
 import {
   type ApiClient,
@@ -13,7 +13,8 @@ import {
   isLeaderFenced,
   parseResourceVersion,
 } from '@flotilla/api-client';
-import { timeoutSignal } from '@flotilla/base';
+import { systemClock, timeoutSignal } from '@flotilla/base';
+import { Probe } from '../../../packages/cli/dist/chaos/probe.js';
 import { stateDirectory } from '../../e2e/machines/machines.ts';
 import { kubectlOn, namespace } from '../../e2e/machines/web-workload.ts';
 import type { Teardown } from '../../support/cluster.ts';
@@ -33,29 +34,27 @@ export interface Writers {
   counts(): { readonly writes: number; readonly terms: number };
 }
 
-const pauseMs = 200;
 const timeoutMs = 5_000;
 
 export async function startWriters(t: Teardown, fleet: Fleet): Promise<Writers> {
   const [writes, terms]: [Write[], Term[]] = [[], []];
-  const lastAcknowledgedMs = new Map<string, number>();
+  const leader = new Probe();
+  const probes = new Map([['the leader', leader]]);
   const stopping = new AbortController();
   const { signal } = stopping;
   t.teardown(() => stopping.abort());
+  setMaxListeners(0, signal);
+  const pace = { clock: systemClock, signal, periodMs: 200 };
   let round: number | undefined;
   let count = 0;
 
+  // A failed write is not recorded, because it may or may not have been applied. A writer that keeps failing is reported
+  // as stalled.
   const write = async (api: ApiClient, writer: string): Promise<void> => {
-    for (; !signal.aborted; await delay(pauseMs)) {
-      if (round === undefined) continue;
-      const [configMap, key] = [`round-${round}-${writer}`, `k${count++}`];
-      // A failed write is not recorded, because it may or may not have been applied. A writer that keeps failing is
-      // reported as stalled.
-      const [result] = await Promise.allSettled([patchData(api, configMap, { [key]: '' })]);
-      if (result.status === 'rejected') continue;
-      writes.push({ configMap, key, revision: result.value, atMs: performance.now() });
-      lastAcknowledgedMs.set(writer, performance.now());
-    }
+    if (round === undefined) throw new Error('no round has begun');
+    const [configMap, key] = [`round-${round}-${writer}`, `k${count++}`];
+    const revision = await patchData(api, configMap, { [key]: '' });
+    writes.push({ configMap, key, revision, atMs: performance.now() });
   };
 
   /**
@@ -65,14 +64,15 @@ export async function startWriters(t: Teardown, fleet: Fleet): Promise<Writers> 
   const writeAsLeader = async ({ client, fence, electedRevision }: LeaderTerm): Promise<void> => {
     const term = { fence: fence?.createRevision ?? 0, electedRevision, atMs: performance.now(), lastWrite: 0 };
     terms.push(term);
-    for (; !signal.aborted; await delay(pauseMs)) {
+    await leader.run(async () => {
       try {
         term.lastWrite = await patchData(client, 'leader', { count: `${count++}` });
-        lastAcknowledgedMs.set('the leader', performance.now());
+        return undefined;
       } catch (error) {
-        if (isLeaderFenced(error)) return;
+        if (isLeaderFenced(error)) return 'stop';
+        throw error;
       }
-    }
+    }, pace);
   };
 
   const kubectl = kubectlOn(fleet.machine('a').host);
@@ -90,7 +90,9 @@ export async function startWriters(t: Teardown, fleet: Fleet): Promise<Writers> 
   );
   const token = await kubectl('create', 'token', 'candidate', '--duration=720h');
   for (const server of fleet.servers) {
-    void write(fleet.apiOf(server), server.name);
+    const [probe, api] = [new Probe(), fleet.apiOf(server)];
+    probes.set(server.name, probe);
+    void probe.run(() => write(api, server.name), pace);
     const client = await candidateClient(fleet, server, token);
     t.teardown(() => client.close());
     const onStartedLeading = (term: LeaderTerm): Promise<void> =>
@@ -111,10 +113,7 @@ export async function startWriters(t: Teardown, fleet: Fleet): Promise<Writers> 
     rollBackTo(atMs) {
       for (const list of [writes, terms]) list.length = list.findLastIndex((one) => one.atMs <= atMs) + 1;
     },
-    stalledSince: (atMs) =>
-      [...fleet.servers.map(({ name }) => name), 'the leader'].filter(
-        (writer) => (lastAcknowledgedMs.get(writer) ?? 0) < atMs,
-      ),
+    stalledSince: (atMs) => [...probes].filter(([, probe]) => probe.lastSuccess.endedMs < atMs).map(([name]) => name),
     async lost() {
       const acknowledged = [...writes];
       const lostAt = async (server: ChaosMachine): Promise<readonly string[]> => {

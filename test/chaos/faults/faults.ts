@@ -4,9 +4,9 @@
  */
 import { cp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { findContentEnd, cut, deletion, filesUnder, flip } from '../../integration/corruption/damage.ts';
 import type { CableFaults } from '../network/network.ts';
-import { pause } from '../pause.ts';
 import type { Stage } from '../testbed/testbed.ts';
 import type { Operator } from './operator.ts';
 

@@ -1,7 +1,7 @@
 /** Injects random faults for a given time, one after another or two at once, and undoes all of them at the end. */
+import { setTimeout as pause } from 'node:timers/promises';
 import type { Counts } from './counts.ts';
 import { type FaultName, type Undo, faultsByName, isPossible, lonelyFaults } from './faults.ts';
-import { pause } from '../pause.ts';
 import type { Stage } from '../testbed/testbed.ts';
 import type { Lock } from '@flotilla/base';
 import type { Operator } from './operator.ts';

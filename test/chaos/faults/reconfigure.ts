@@ -2,9 +2,9 @@
  * Changes the store's membership throughout a chaos round: the cluster grows by two members and shrinks back, and some
  * members are replaced along the way.
  */
+import { setTimeout as pause } from 'node:timers/promises';
 import type { ChangeName, Counts } from './counts.ts';
 import type { Operator } from './operator.ts';
-import { pause } from '../pause.ts';
 import type { Stage } from '../testbed/testbed.ts';
 import type { Lock } from '@flotilla/base';
 

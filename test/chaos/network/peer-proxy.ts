@@ -5,8 +5,8 @@
 import { once } from 'node:events';
 import { readFileSync, readdirSync, readlinkSync } from 'node:fs';
 import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net';
+import { setTimeout as pause } from 'node:timers/promises';
 import type { Link } from './network.ts';
-import { pause } from '../pause.ts';
 
 export interface PeerProxyOptions {
   readonly port: number;
