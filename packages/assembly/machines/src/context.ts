@@ -13,7 +13,7 @@ import {
   type RecordAccess,
   migrateState,
 } from '@flotilla/cluster';
-import { refuseOldServers } from './clients/version-check.ts';
+import { refuseOldServers } from './version-check.ts';
 
 export interface MachineContext extends CommandContext {
   readonly state: StateDirectory;

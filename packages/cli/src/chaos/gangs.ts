@@ -145,7 +145,7 @@ export function startGangs(api: ApiClient, uid: string, clock: Clock): Gangs {
       const partlyBound = (): readonly string[] =>
         [...waiting].flatMap(([gang, bound]) => (bound > 0 && bound < gangSize ? gang : []));
       const isOver = (): boolean => (placed > before && partlyBound().length === 0) || signal.aborted;
-      await poll(isOver, { clock, interval: pollMs, timeoutMs: settleMs, wakeSignal: signal });
+      await poll(isOver, { clock, interval: pollMs, timeoutMs: settleMs, wakeSignals: [signal] });
       const found = {
         placed,
         partlyBound: partlyBound(),

@@ -109,7 +109,7 @@ export function startWorkload(
     const lastRevision = stored.reduce((last, write) => Math.max(last, write.revision), 0);
     const deadlineMs = clock.monotonicMs() + watchCatchUpMs;
     const hasCaughtUp = (): boolean => stored.length === 0 || events.some((event) => event.revision >= lastRevision);
-    const polling = { clock, interval: pollMs, wakeSignal: signal };
+    const polling = { clock, interval: pollMs, wakeSignals: [signal] };
     await poll(() => hasCaughtUp() || signal.aborted || clock.monotonicMs() > deadlineMs, polling);
     // The batch ends at a position and not at a revision, so that it includes an event that has overtaken its own.
     const delivered = events.splice(0, events.findLastIndex(({ revision }) => revision <= endRevision) + 1);

@@ -40,7 +40,7 @@ import { apiServers } from '../trust/tokens.ts';
 import { checkBesideVirtualAddress } from './addresses.ts';
 import { adviseOpeningHere, adviseOpeningServer, readFirewallSite, withAdvice } from './firewall-advice.ts';
 import { serverLabel } from '../clients/server-label.ts';
-import { refuseOldServers } from '../clients/version-check.ts';
+import { refuseOldServers } from '../version-check.ts';
 import {
   clockProblems,
   memberPorts,

@@ -11,7 +11,7 @@ import { createFiles, describeFailure } from '@flotilla/base/test/support/bench'
 import t, { type Test } from 'tap';
 import { openApiProbe } from '../../dist/clients/api-probe.js';
 import { openStore, withClients } from '../../dist/clients/clients.js';
-import { refuseOldServers } from '../../dist/clients/version-check.js';
+import { refuseOldServers } from '../../dist/version-check.js';
 import { saveDatastore } from '../../dist/datastore.js';
 import { askMembers } from '../../dist/status/cluster-checks.js';
 import { awaitNode } from '../../dist/supervisor/readiness.js';
