@@ -10,10 +10,9 @@ import {
   type Logger,
   OperatingError,
   type Randomness,
-  createBackoff,
   createLogger,
   errorMessageOf,
-  sleep,
+  poll,
 } from '@flotilla/base';
 import { findTool } from '@flotilla/linux';
 import {
@@ -115,21 +114,24 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
     accept: (socket, limits) => Promise.resolve(started?.accept?.(socket, limits) ?? false),
   };
 
-  async function start(component: AnyComponent): Promise<Started> {
-    const backoff = createBackoff({ initialMs: 200, maxMs: 5_000 }, context.randomness);
-    for (let isRetry = false; ; isRetry = true) {
+  function start(component: AnyComponent): Promise<Started> {
+    let failure: { readonly error: unknown } | undefined;
+    const attempt = async (): Promise<Started | undefined> => {
+      if (failure && closing.signal.aborted) throw failure.error;
       try {
         const running = await startComponent(component, plan, componentContext);
-        if (isRetry) onProblem?.(undefined);
+        if (failure) onProblem?.(undefined);
         return running;
       } catch (error) {
         if (!context.retriesStart) throw error;
+        failure = { error };
         onProblem?.(`${name} can't start: ${errorMessageOf(error)}`);
         logger().warn('a component failed to start; retrying', { name, reason: errorMessageOf(error) });
-        await sleep(clock, backoff.nextMs(), closing.signal);
-        if (closing.signal.aborted) throw error;
+        return undefined;
       }
-    }
+    };
+    const interval = { initialMs: 200, maxMs: 5_000 };
+    return poll(attempt, { clock, interval, randomness: context.randomness, wakeSignal: closing.signal });
   }
 
   async function untilReady(): Promise<void> {

@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { copyFile, readdir, rename, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
-import { createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
+import { createTaskGroup, repeat } from '@flotilla/base';
 import type { Component } from '../manager/component.ts';
 
 export interface LogRotationOptions {
@@ -19,14 +19,8 @@ const periodMs = 30_000;
 export const logRotation: Component<LogRotationOptions> = {
   start(options, { clock, logger }) {
     const group = createTaskGroup();
-    group.run('log rotation', async (signal) => {
-      while (!signal.aborted) {
-        await rotateLogs(options).catch((error: unknown) =>
-          logger().warn('failed to rotate a log', { reason: errorMessageOf(error) }),
-        );
-        await sleep(clock, periodMs, signal);
-      }
-    });
+    const warning = { logger: logger(), message: 'failed to rotate a log' };
+    group.run('log rotation', (signal) => repeat(() => rotateLogs(options), { clock, signal, periodMs, warning }));
     return Promise.resolve(group);
   },
 };

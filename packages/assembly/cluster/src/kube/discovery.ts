@@ -22,7 +22,7 @@ export interface ApiResource {
  * skipped, as in kubectl.
  */
 export async function discoverResources(connection: KubeConnection): Promise<readonly ApiResource[]> {
-  // The requests are sent in turn, because a second connection would cost more than it saves.
+  // The requests are sent one by one, because a second connection would cost more than it saves.
   const core = await discoverBelow(connection, '/api');
   return [...core, ...(await discoverBelow(connection, '/apis'))];
 }

@@ -7,7 +7,7 @@
  */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Clock, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
+import { type Clock, errorMessageOf, timeoutSignal, repeat } from '@flotilla/base';
 import type { KubeConnection } from '@flotilla/api-client/raw-connection';
 import { discoverResources } from './discovery.ts';
 import { isManifestName } from './manifest-files.ts';
@@ -59,15 +59,15 @@ const requestTimeoutMs = 40_000;
 export async function followManifestFolder(options: ManifestFolderOptions): Promise<void> {
   const { folder, tell, onProblem, clock, signal, showPath = String } = options;
   let files: readonly ManifestFile[] = [];
-  while (!signal.aborted) {
+  const round = async (): Promise<void> => {
     try {
       const known = new Map(files.map((file) => [file.path + file.version, file]));
       files = (await filesIn(folder)).map((file) => known.get(file.path + file.version) ?? file);
       const due = files.filter(({ dueAtMs }) => dueAtMs <= clock.monotonicMs());
       if (due.length > 0) await applyFiles(due, options);
       for (const file of due) {
-        const retryMs = Math.min(maxRetryMs, pollMs * 2 ** file.attempts++);
-        file.dueAtMs = file.problem === undefined ? Infinity : clock.monotonicMs() + retryMs;
+        const backoffMs = Math.min(maxRetryMs, pollMs * 2 ** file.attempts++);
+        file.dueAtMs = file.problem === undefined ? Infinity : clock.monotonicMs() + backoffMs;
         if (file.problem === undefined) tell(`applied ${showPath(file.path)}`);
       }
       // Report a file only after its second failure. A first failure is common, because the file may be half written or
@@ -77,8 +77,8 @@ export async function followManifestFolder(options: ManifestFolderOptions): Prom
     } catch (error) {
       onProblem(`the manifests in ${showPath(folder)} can't be applied: ${errorMessageOf(error)}`);
     }
-    await sleep(clock, pollMs, signal);
-  }
+  };
+  await repeat(round, { clock, signal, periodMs: pollMs });
 }
 
 /**

@@ -6,7 +6,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { createInterface } from 'node:readline';
-import { type Clock, type WaitMonitor, sleep } from '@flotilla/base';
+import { type Clock, type WaitMonitor, poll } from '@flotilla/base';
 import type { RunningPod } from '@flotilla/kubelet';
 import { connectIfListening } from '@flotilla/linux';
 import type { StateDirectory } from '../state/state-directory.ts';
@@ -115,7 +115,8 @@ async function reportUntilStopped(kubelets: readonly KubeletConnection[], wait: 
     (status === undefined || status.type === 'waiting') &&
     clock.monotonicMs() - heardMs < silenceLimitMs[kill.aborted ? 'killing' : 'waiting'];
   let shown = { text: '', atMs: clock.monotonicMs() };
-  while (kubelets.some(isBusy)) {
+  const isOver = (): boolean => {
+    if (!kubelets.some(isBusy)) return true;
     const pods = kubelets.flatMap(({ status }) => (status?.type === 'waiting' ? status.pods : []));
     if (pods.length > 0 && !kill.aborted && clock.monotonicMs() - shown.atMs >= reportPeriodMs) {
       const text = waitingText(pods);
@@ -123,8 +124,9 @@ async function reportUntilStopped(kubelets: readonly KubeletConnection[], wait: 
       if (shown.text === '' && killHint !== undefined) report(killHint);
       shown = { text, atMs: clock.monotonicMs() };
     }
-    await sleep(clock, pollMs);
-  }
+    return false;
+  };
+  await poll(isOver, { clock, interval: pollMs });
 }
 
 function waitingText(pods: readonly RunningPod[]): string {

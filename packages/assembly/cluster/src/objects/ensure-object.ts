@@ -1,6 +1,6 @@
 /** Creates the API objects that the cluster itself needs, and restores them when they are deleted or modified. */
 import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
-import { type Running, allEnded, createTaskGroup, isRecord, errorMessageOf, sleep } from '@flotilla/base';
+import { type Running, allEnded, createTaskGroup, isRecord, errorMessageOf, sleep, repeat } from '@flotilla/base';
 import { type ComponentContext, adminApi } from '../manager/component.ts';
 import type { WantedObject } from './wanted-objects.ts';
 
@@ -35,15 +35,15 @@ export async function keepReconciled(
 ): Promise<Running> {
   const group = createTaskGroup();
   const attempted = new AbortController();
-  group.run('own objects', async (signal) => {
-    for (let retryMs = firstRetryMs; !signal.aborted;) {
-      const problem = await reconcile(signal).then(() => undefined, errorMessageOf);
-      if (!signal.aborted) onProblem?.(problem);
-      attempted.abort();
-      await sleep(clock, problem === undefined ? resyncMs : retryMs, signal);
-      retryMs = problem === undefined ? firstRetryMs : Math.min(2 * retryMs, lastRetryMs);
-    }
-  });
+  let failures = 0;
+  const round = async () => {
+    const problem = await reconcile(group.signal).then(() => undefined, errorMessageOf);
+    if (!group.signal.aborted) onProblem?.(problem);
+    attempted.abort();
+    failures = problem === undefined ? 0 : failures + 1;
+    return failures === 0 ? undefined : { delayMs: Math.min(firstRetryMs * 2 ** (failures - 1), lastRetryMs) };
+  };
+  group.run('own objects', (signal) => repeat(round, { clock, signal, periodMs: resyncMs }));
   await sleep(clock, firstAttemptMs, attempted.signal);
   return group;
 }

@@ -1,7 +1,7 @@
 /** Reads the current leader of each leader election from an API server. */
 import type { ElectionReport, ElectionStatus } from '@flotilla/api';
 import { openRestConnection, readText } from '@flotilla/api-client/rest';
-import { type Clock, OperatingError, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, repeat } from '@flotilla/base';
 import { prefixRange } from '@flotilla/store-client';
 import type { AdminClients } from '../manager/component.ts';
 
@@ -55,21 +55,18 @@ export function followElections(
   let { access } = admin;
   let reader = openElectionReader(access);
   const watch = async (): Promise<void> => {
-    while (!signal.aborted) {
-      try {
-        for await (const { type } of admin.etcd.watch({ ...prefixRange('/flotilla/'), signal })) {
-          if (type === 'events') onChange();
-        }
-      } catch (error) {
-        // The watch failed because of a compaction or because the client was replaced. Report a change, since one may
-        // have been missed.
-        if (!(error instanceof Error)) throw error;
-        onChange();
+    try {
+      for await (const { type } of admin.etcd.watch({ ...prefixRange('/flotilla/'), signal })) {
+        if (type === 'events') onChange();
       }
-      await sleep(clock, 1_000, signal);
+    } catch (error) {
+      // The watch failed because of a compaction or because the client was replaced. Report a change, since one may
+      // have been missed.
+      if (!(error instanceof Error)) throw error;
+      onChange();
     }
   };
-  const watching = watch();
+  const watching = repeat(watch, { clock, signal, periodMs: 1_000 });
   return {
     read(limited) {
       if (access !== admin.access) {

@@ -23,6 +23,7 @@ let shared: Thread | undefined;
 export async function ensureCertificatesOnThread(jobs: readonly ClusterCertificatesOptions[]): Promise<void> {
   const thread = (shared ??= startThread());
   thread.worker.postMessage(jobs);
+  // oxlint-disable-next-line mechanisms/no-promise-lock -- unlike with a lock, a failed batch fails all later ones
   const done = (thread.last = thread.last.then(() => thread.replies.next()));
   try {
     await done;

@@ -5,7 +5,7 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
-import { createTaskGroup, errorMessageOf, sleep, systemRandomness } from '@flotilla/base';
+import { createTaskGroup, systemRandomness, repeat } from '@flotilla/base';
 import { ensureCertificatesOnThread } from './certificate-maker.ts';
 import { certificateFiles, renewBeforeMs } from './cluster-certificates.ts';
 import { writeKubeconfig } from './credentials.ts';
@@ -47,17 +47,15 @@ export const certificateRenewal: Component<CertificateRenewalOptions> = {
     }
 
     const renewed = new Promise<void>((resolve) => {
-      group.run('certificate renewal', async (signal) => {
-        for (;;) {
-          await sleep(clock, checkPeriodMs, signal);
-          if (signal.aborted) return;
-          try {
-            if (await renewIfDue()) return resolve();
-          } catch (error) {
-            logger.warn('failed to renew the certificates; retrying', { reason: errorMessageOf(error) });
-          }
-        }
-      });
+      const round = async () => {
+        if (!(await renewIfDue())) return undefined;
+        resolve();
+        return 'stop' as const;
+      };
+      const warning = { logger, message: 'failed to renew the certificates; retrying' };
+      group.run('certificate renewal', (signal) =>
+        repeat(round, { clock, signal, periodMs: checkPeriodMs, initialDelayMs: checkPeriodMs, warning }),
+      );
     });
     return Promise.resolve({ renewed, close: () => group.close() });
   },

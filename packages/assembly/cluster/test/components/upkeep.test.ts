@@ -201,7 +201,9 @@ void t.test('logRotation rotates log files above the size limit every 30 s, and 
     readdirSync(directory).map((name) => `${name}=${readFileSync(join(directory, name), 'utf8')}`),
     ['a.log=', 'a.log.1=third', 'a.log.2=second', 'b.log=four', 'c.txt=no log'],
   );
-  await (await logRotation.start({ directory: '/none', maxBytes: 4 }, context)).close?.();
+  const failing = await logRotation.start({ directory: '/none', maxBytes: 4 }, context);
+  await until(() => logger.lines.length > 0);
+  await failing.close?.();
   t.match(logger.lines, [['warn', 'failed to rotate a log', { reason: /ENOENT/ }]]);
 });
 
