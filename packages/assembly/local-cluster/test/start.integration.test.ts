@@ -296,6 +296,7 @@ void t.test('failWhenMoved fails with STATE_MOVED when the state directory is mo
     const [state, clock] = [stateDirectory('c', createDirectory(t, { 'c/': '' })), createManualClock()];
     markAsOriginal(state);
     const failure = describeFailure(failWhenMoved(state, clock, new AbortController().signal));
+    await clock.advance(0);
     t.equal(clock.pending, 1);
     renameSync(state.root, `${state.root}2`);
     if (isReplaced) createFiles(state.root, { origin: '' });

@@ -11,6 +11,7 @@ import {
   endAfter,
   endAll,
   errorMessageOf,
+  createLock,
 } from '@flotilla/base';
 import { type Component, type StateDirectory, requireProvided, stateDirectoryAt } from '@flotilla/cluster';
 import { replaceFile } from '@flotilla/base/atomic-file';
@@ -151,8 +152,7 @@ function networkChanges(
   let layout = initial;
   let route = serviceRangeRoutes(namespaces, layout);
   let serviceCidrs: readonly string[] = [];
-  let last = Promise.resolve();
-  const inOrder = (change: () => Promise<void>): Promise<void> => (last = last.then(change, change));
+  const inOrder = createLock();
   return {
     listNetworks: () => layout.nodes.map(({ name }) => nodeNetworkName(name)),
     routeServiceCidrs: (cidrs: readonly string[]) => inOrder(() => route((serviceCidrs = cidrs))),

@@ -7,7 +7,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { type Server, createServer } from 'node:net';
-import { type Clock, OperatingError, type Randomness, errorCodeOf, isRecord, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, type Randomness, errorCodeOf, isRecord, poll } from '@flotilla/base';
 import { pathText } from '@flotilla/base/schema';
 import { type StateDirectory, isCopy, loopback } from '@flotilla/cluster';
 import { replaceFile } from '@flotilla/base/atomic-file';
@@ -63,13 +63,14 @@ async function reserveSavedPorts(
   locks: SocketLocks,
   clock: Clock,
 ): Promise<readonly number[]> {
-  const deadlineMs = clock.monotonicMs() + releaseTimeoutMs;
-  for (;;) {
+  let taken = ports;
+  const reserveAll = async (): Promise<boolean> => {
     const reserved = await Promise.all(ports.map((port) => reservePort(port, locks)));
-    const taken = ports.filter((_, i) => reserved[i] === false);
-    if (taken.length === 0 || clock.monotonicMs() > deadlineMs) return taken;
-    await sleep(clock, releasePollMs);
-  }
+    taken = ports.filter((_, i) => reserved[i] === false);
+    return taken.length === 0;
+  };
+  await poll(reserveAll, { clock, interval: releasePollMs, timeoutMs: releaseTimeoutMs });
+  return taken;
 }
 
 /** Returns those of the given ports on which the current user cannot listen at 127.0.0.1. */

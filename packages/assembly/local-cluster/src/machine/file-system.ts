@@ -181,6 +181,7 @@ async function isMissing({ test }: Feature, { directory, file }: Readonly<Record
   try {
     return (await test(directory, file)) === false;
   } catch (error) {
+    // oxlint-disable-next-line mechanisms/no-error-text -- Node.js has no code for EDQUOT, and outside programs give only text
     return !fullDisk.test(errorMessageOf(error));
   }
 }

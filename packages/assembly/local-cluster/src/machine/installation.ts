@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { type Clock, errorMessageOf, followFile, removeOwnTree, sleep } from '@flotilla/base';
+import { type Clock, errorMessageOf, followFile, removeOwnTree, repeat } from '@flotilla/base';
 import { findNodeProgram, runProgram } from '@flotilla/base/child-process';
 import { type StateDirectory, packageFiles } from '@flotilla/cluster';
 import { toolEnvironment } from '@flotilla/linux';
@@ -15,7 +15,7 @@ const periodMs = 2_000;
  * How long to wait before retrying a failed attempt to keep a copy of Node.js. The delay is long because an attempt may
  * copy a hundred megabytes.
  */
-const retryMs = 60_000;
+const copyPauseMs = 60_000;
 const restart = 'restart the cluster with `flotilla down` and `flotilla up`';
 
 interface WatchOptions {
@@ -33,12 +33,12 @@ export async function watchInstallation({ state, onProblem, clock }: WatchOption
   const version = followFile(packageFiles.manifest, (text) => /"version": *"([^"]+)"/.exec(text)?.[1]);
   const firstVersion = version();
   let checked = { missing: '', hasCopy: false, retryAtMs: Infinity };
-  while (!signal.aborted) {
+  const check = async (): Promise<void> => {
     const missing = files.filter((file) => !existsSync(file)).join(', ');
     const hasCopy = existsSync(state.nodeCopy);
     if (missing !== checked.missing || hasCopy !== checked.hasCopy || clock.monotonicMs() > checked.retryAtMs) {
       const problem = missing === '' ? undefined : await findNodeProblem(missing, signal);
-      checked = { missing, hasCopy, retryAtMs: problem === undefined ? Infinity : clock.monotonicMs() + retryMs };
+      checked = { missing, hasCopy, retryAtMs: problem === undefined ? Infinity : clock.monotonicMs() + copyPauseMs };
       onProblem('Node.js', problem);
     }
     const isServiceBroken = !existsSync(process.execPath) && existsSync(clusterUserService(state).file);
@@ -55,8 +55,8 @@ export async function watchInstallation({ state, onProblem, clock }: WatchOption
         ? `Flotilla was removed from ${dirname(packageFiles.manifest)} or replaced there, so a process that exits may not come back: ${restart}`
         : undefined,
     );
-    await sleep(clock, periodMs, signal);
-  }
+  };
+  await repeat(check, { clock, signal, periodMs });
 }
 
 /**

@@ -7,7 +7,7 @@
  * that use `hostNetwork` can also reach those forwarded ports on their node's 127.0.0.1.
  */
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
-import { type Clock, type EndStep, type Logger, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type EndStep, type Logger, createTaskGroup, repeat } from '@flotilla/base';
 import type { OwnedNamespaces } from '@flotilla/runtime';
 
 /**
@@ -108,13 +108,7 @@ export function followMachineAddress(namespaces: OwnedNamespaces, options: Machi
     loaded = args.join();
     await namespaces.run(loadRules, args);
   };
-  group.run("the machine's address", async (signal) => {
-    while (!signal.aborted) {
-      await update().catch((error: unknown) =>
-        logger.warn("pods can't reach the machine as host-gateway", { reason: errorMessageOf(error) }),
-      );
-      await sleep(clock, pollMs, signal);
-    }
-  });
+  const warning = { logger, message: "pods can't reach the machine as host-gateway" };
+  group.run("the machine's address", (signal) => repeat(update, { clock, signal, periodMs: pollMs, warning }));
   return () => group.close();
 }

@@ -4,8 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
-import { setTimeout as delay } from 'node:timers/promises';
-import { isLoopbackAddress } from '@flotilla/base';
+import { type NextRound, isLoopbackAddress, repeat, systemClock } from '@flotilla/base';
 import { peerUid } from '@flotilla/linux';
 
 /** The delays between looks at a connection, which has no owner until its server has accepted it. */
@@ -21,12 +20,14 @@ export async function checkRegistryOwner(socket: Socket, portFile: string, findO
   if (!isLoopbackAddress(remoteAddress) || !existsSync(portFile)) return socket;
   if (Number(readFileSync(portFile, 'utf8')) !== remotePort) return socket;
   socket.on('error', () => socket.destroy());
-  let uid = findOwner(socket);
-  for (const delayMs of acceptDelaysMs) {
-    if (uid !== undefined) break;
-    await delay(delayMs);
+  const delaysMs = [...acceptDelaysMs];
+  let uid: number | undefined;
+  const look = (): NextRound => {
     uid = findOwner(socket);
-  }
+    const delayMs = uid === undefined ? delaysMs.shift() : undefined;
+    return delayMs === undefined ? 'stop' : { delayMs };
+  };
+  await repeat(look, { clock: systemClock, periodMs: 0 });
   if (uid !== undefined && (uid === 0 || uid === process.getuid?.())) return socket;
   socket.destroy();
   throw new Error(`the registry's port ${remotePort} is not served by you or root: free it, or change ${portFile}`);

@@ -9,7 +9,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { sleep } from '@flotilla/base';
+import { poll } from '@flotilla/base';
 import { type StateDirectory, type WaitContext, makeDirectory, ownerProblem, processIdentity } from '@flotilla/cluster';
 import { entriesIn } from './project-records.ts';
 
@@ -67,20 +67,22 @@ export async function lockCluster(
   const own = join(base, `.lock-${digest(cluster)}-${command}-${id}`);
   let rival: LockHolder | undefined;
   let hide: (() => void) | undefined;
+  const tryLock = (): ClusterLock | undefined => {
+    if (rival) signal.throwIfAborted();
+    const release = createLockFile(own);
+    const others = readLocks(base, cluster).filter(({ path }) => path !== own);
+    for (const { path, isAlive } of others) if (!isAlive) rmSync(path, { force: true });
+    const found = others.find(({ isAlive }) => isAlive)?.holder;
+    if (!found) return { hasWaited: rival !== undefined, release };
+    release();
+    rival = found;
+    hide ??= waits?.show(() => describeHolder(rival ?? found));
+    return undefined;
+  };
+  // The delay is randomized so that two commands that have collided do not collide again.
+  const interval = { initialMs: 1.5 * pollMs, maxMs: 1.5 * pollMs, jitter: 2 / 3 };
   try {
-    for (;;) {
-      const release = createLockFile(own);
-      const others = readLocks(base, cluster).filter(({ path }) => path !== own);
-      for (const { path, isAlive } of others) if (!isAlive) rmSync(path, { force: true });
-      const found = others.find(({ isAlive }) => isAlive)?.holder;
-      if (!found) return { hasWaited: rival !== undefined, release };
-      release();
-      rival = found;
-      hide ??= waits?.show(() => describeHolder(rival ?? found));
-      // The delay is randomized so that two commands that have collided do not collide again.
-      await sleep(clock, pollMs * (0.5 + Math.random()), signal);
-      signal.throwIfAborted();
-    }
+    return await poll(tryLock, { clock, interval, wakeSignal: signal });
   } finally {
     hide?.();
   }

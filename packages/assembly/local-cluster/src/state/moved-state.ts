@@ -1,7 +1,7 @@
 /** Handles a local cluster whose state directory or project is moved or copied. */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Clock, OperatingError, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, repeat } from '@flotilla/base';
 import { type StateDirectory, readDirectoryId } from '@flotilla/cluster';
 import { readJson, removeTree } from '@flotilla/linux';
 import { projectOfCluster } from './project-records.ts';
@@ -16,13 +16,13 @@ const moveCheckPeriodMs = 1000;
  */
 export async function failWhenMoved(state: StateDirectory, clock: Clock, signal: AbortSignal): Promise<void> {
   const directoryId = readDirectoryId(state.origin);
-  while (!signal.aborted) {
+  const check = (): void => {
     if (!existsSync(state.origin) || readDirectoryId(state.origin) !== directoryId) {
       const text = `${state.root} was moved or removed, so its cluster has stopped: \`flotilla up\` starts it in its new place`;
       throw new OperatingError('STATE_MOVED', text);
     }
-    await sleep(clock, moveCheckPeriodMs, signal);
-  }
+  };
+  await repeat(check, { clock, signal, periodMs: moveCheckPeriodMs });
 }
 
 /**

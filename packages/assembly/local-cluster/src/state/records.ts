@@ -2,7 +2,7 @@
  * Reads, writes and locks the small JSON files in which a local cluster saves the settings that its user has chosen.
  */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { OperatingError, errorCodeOf, errorMessageOf, sleep, systemClock } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, systemClock, retry } from '@flotilla/base';
 import { type Schema, checkDocument, pathText } from '@flotilla/base/schema';
 import { replaceFile } from '@flotilla/base/atomic-file';
 
@@ -29,27 +29,21 @@ export function writeRecord(file: string, record: object): void {
   replaceFile(file, `${JSON.stringify(record, undefined, 2)}\n`, { flush: true });
 }
 
-const [lockAttempts, lockRetryMs] = [100, 30];
-
 /**
  * Runs `change` while holding the lock file `FILE.lock`, as kubectl does for a kubeconfig.
  * @throws OperatingError `FILE_LOCKED` if the lock cannot be acquired within about 3 s
  */
 export async function whileLocked<T>(file: string, change: () => T): Promise<T> {
   const lock = `${file}.lock`;
-  for (let attempt = 0; attempt < lockAttempts; attempt++) {
-    try {
-      writeFileSync(lock, '', { flag: 'wx' });
-    } catch (error) {
-      if (errorCodeOf(error) !== 'EEXIST') throw error;
-      await sleep(systemClock, lockRetryMs);
-      continue;
-    }
-    try {
-      return change();
-    } finally {
-      rmSync(lock, { force: true });
-    }
+  const retries = (error: unknown): boolean => errorCodeOf(error) === 'EEXIST';
+  const take = (): void => writeFileSync(lock, '', { flag: 'wx' });
+  await retry(take, { clock: systemClock, backoff: 30, maxAttempts: 100, retries }).catch((error: unknown) => {
+    if (!retries(error)) throw error;
+    throw new OperatingError('FILE_LOCKED', `${file} is locked: if no other program is changing it, remove ${lock}`);
+  });
+  try {
+    return change();
+  } finally {
+    rmSync(lock, { force: true });
   }
-  throw new OperatingError('FILE_LOCKED', `${file} is locked: if no other program is changing it, remove ${lock}`);
 }

@@ -4,8 +4,16 @@
  * answered. The cluster keeps running as long as the store and the API server are serving.
  */
 import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
-import { setImmediate } from 'node:timers/promises';
-import { type EndStep, createLogger, endAfter, endAll, errorMessageOf, unlessAborted } from '@flotilla/base';
+import {
+  type EndStep,
+  createLogger,
+  endAfter,
+  endAll,
+  errorMessageOf,
+  unlessAborted,
+  createLock,
+  yieldToEventLoop,
+} from '@flotilla/base';
 import {
   type AdminClients,
   type Assembly,
@@ -307,10 +315,9 @@ function followNodeChanges(cluster: Launched): () => void {
     showStoppedNodes();
     status.save();
   };
-  let changing = Promise.resolve();
+  const lock = createLock();
   const onSignal = (): void => {
-    changing = changing.then(changeNodes, changeNodes);
-    changing
+    lock(changeNodes)
       .then(() => assembly.ready())
       .then(
         () => status.onProblem('nodes', undefined),
@@ -342,7 +349,7 @@ async function stopPodsIn(directories: readonly string[], { options }: Launched)
  * and for a trial pod to test the sandbox runtime. It yields once so that those two tasks begin first.
  */
 async function preloadControlPlane(): Promise<void> {
-  await setImmediate();
+  await yieldToEventLoop();
   await Promise.all(
     ['store', 'apiserver', 'scheduler', 'controllers'].map((kind) => loadComponent(localCatalog, kind)),
   );

@@ -1,7 +1,7 @@
 /** Waits until a local cluster is ready for its users: leaders are elected, nodes are Ready, and a first write has succeeded. */
 import { type ConfigMap, configMaps, leases, nodes } from '@flotilla/api';
 import { isNotFound } from '@flotilla/api-client';
-import { errorMessageOf, markHandled, sleep } from '@flotilla/base';
+import { errorMessageOf, markHandled, poll } from '@flotilla/base';
 import { type AdminClients, type Assembly, type WaitContext, findLastingProblem, waitFor } from '@flotilla/cluster';
 import { type ReadObjects, nodeView, observeCluster } from '@flotilla/cluster/observe';
 import type { ClusterConfig } from '../config/cluster-config.ts';
@@ -59,15 +59,15 @@ export async function untilReady(options: ReadinessOptions): Promise<void> {
   const check = async () => (isStarting ? notStarted(options) : await started.then(() => whatIsMissing(options)));
   const describeNow = (last: string): string => (last.endsWith(notStartedEnding) ? describeStart(options) : last);
   const polling = { describeNow, stallMs, pollMs, pids: () => pidsOf(options), retries: () => false };
-  for (
-    let missing = await findLastingProblem(options, check, polling);
-    missing !== undefined;
-    missing = await check()
-  ) {
+  let look = () => findLastingProblem(options, check, polling);
+  const isReady = async (): Promise<boolean> => {
+    const missing = await look();
+    if (missing === undefined) return true;
     onLate(`not ready after ${stallMs / 1000} s without progress: ${missing}; the logs are ${logs}`);
-    await sleep(clock, latePollMs, signal);
-    signal.throwIfAborted();
-  }
+    look = check;
+    return false;
+  };
+  await poll(isReady, { clock, signal, interval: latePollMs });
 }
 
 function notStarted({ assembly }: StartOptions): string {
@@ -160,5 +160,6 @@ async function firstWrite({ admin, startedAtMs, signal }: ReadinessOptions): Pro
  * the cluster is unhealthy.
  */
 function isRefusedByAdmission(error: unknown): boolean {
+  // oxlint-disable-next-line mechanisms/no-error-text -- in Kubernetes' API, only the message names who denied a write
   return /webhook "|AdmissionPolicy|quota: /.test(errorMessageOf(error));
 }

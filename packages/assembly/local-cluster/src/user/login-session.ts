@@ -7,7 +7,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
-import { type Clock, errorMessageOf, sleep, shellWord } from '@flotilla/base';
+import { type Clock, errorMessageOf, shellWord, poll } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { hasSystemd, isInstalled, toolEnvironment, userName } from '@flotilla/linux';
 
@@ -92,11 +92,9 @@ export async function enterUserScope(clock: Clock): Promise<ScopeOutcome> {
     return { type: 'refused', reason: errorMessageOf(error) };
   }
   process.once(stopSignal.name, () => process.kill(process.pid, 'SIGTERM'));
-  // StartTransientUnit only queues a job, so this loop polls until systemd has moved the process.
-  for (const deadlineMs = clock.monotonicMs() + moveTimeoutMs; ownPlace() === 'session'; await sleep(clock, 10)) {
-    if (clock.monotonicMs() > deadlineMs) return { type: 'refused', reason: 'systemd did not move this process' };
-  }
-  return { type: 'entered' };
+  // StartTransientUnit only queues a job, which moves the process later.
+  const isMoved = await poll(() => ownPlace() !== 'session', { clock, interval: 10, timeoutMs: moveTimeoutMs });
+  return isMoved ? { type: 'entered' } : { type: 'refused', reason: 'systemd did not move this process' };
 }
 
 /**
