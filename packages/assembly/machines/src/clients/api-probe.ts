@@ -5,6 +5,7 @@ import { createConnection } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { type StateDirectory, apiServerName, certificateFiles } from '@flotilla/cluster';
 import { splitHostPort } from '@flotilla/api-client/daemon';
+import { deferToEventLoop } from '@flotilla/base';
 import { generationIn, newestGeneration, rememberGeneration } from '../trust/generation.ts';
 
 /** Checks the readiness of API servers, which are given as `host:port`. */
@@ -66,9 +67,8 @@ export function openApiProbe(state: StateDirectory, { answerMs, connectMs }: Pro
       });
       const ended = new AbortController();
       const giveUp = (): void => void request.destroy();
-      // The timeout is deferred with `setImmediate`, so that a response that arrived while this process was stalled is
-      // still processed first.
-      const timers = [setTimeout(() => setImmediate(giveUp), answerMs)];
+      // The timeout is deferred, so that a response that arrived while this process was stalled is processed first.
+      const timers = [setTimeout(() => deferToEventLoop(giveUp), answerMs)];
       if (connectMs !== undefined) {
         const checkMachine = () =>
           void acceptsConnection(server, connectMs, ended.signal).then(
@@ -106,7 +106,7 @@ function acceptsConnection(server: string, timeoutMs: number, signal: AbortSigna
       socket.destroy();
       resolve(isAccepted);
     };
-    const timer = setTimeout(() => setImmediate(() => end(false)), timeoutMs);
+    const timer = setTimeout(() => deferToEventLoop(() => end(false)), timeoutMs);
     socket.once('connect', () => end(true)).on('error', () => end(false));
   });
 }

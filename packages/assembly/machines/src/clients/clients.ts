@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { isReason, nodes } from '@flotilla/api';
 import { type ApiClient, createApiClient, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, endAll, sleep, systemClock, unlessAborted } from '@flotilla/base';
+import { OperatingError, endAll, systemClock, unlessAborted, poll, within } from '@flotilla/base';
 import {
   type AdminClients,
   type MachineRecord,
@@ -115,12 +115,14 @@ export async function findServer(context: MachineContext, { role, address }: Mac
   const text = `no API server is ready (tried ${[...others, ...own].join(', ')})`;
   const probe = openApiProbe(state, { connectMs: probeTimeoutMs, answerMs: waits ? slowAnswerMs : probeTimeoutMs });
   const hide = waits?.show(() => text);
+  let rounds = 0;
+  const look = async (): Promise<string | undefined> => {
+    const found = await unlessAborted(probePreferring(probe, { others, own }), signal);
+    if (found === undefined && ++rounds === probeRounds) throw new OperatingError('CLUSTER_UNREACHABLE', text);
+    return found;
+  };
   try {
-    for (let round = 0; round < probeRounds; round++) {
-      if (round > 0) await sleep(clock, 1_000, signal);
-      const found = await unlessAborted(probePreferring(probe, { others, own }), signal);
-      if (found !== undefined) return found;
-    }
+    return await poll(look, { clock, signal, interval: 1_000 });
   } catch (error) {
     signal.throwIfAborted();
     throw error;
@@ -128,7 +130,6 @@ export async function findServer(context: MachineContext, { role, address }: Mac
     hide?.();
     probe.close();
   }
-  throw new OperatingError('CLUSTER_UNREACHABLE', text);
 }
 
 /**
@@ -140,9 +141,7 @@ async function probePreferring(
   { others, own }: Record<'others' | 'own', readonly string[]>,
 ): Promise<string | undefined> {
   const other = probe.firstReady(others);
-  const answered = new AbortController();
-  const early = await Promise.race([other, sleep(systemClock, probeTimeoutMs, answered.signal)]);
-  answered.abort();
+  const early = await within(other, { clock: systemClock, timeoutMs: probeTimeoutMs });
   return early ?? (await probe.firstReady(own)) ?? (await other);
 }
 

@@ -4,7 +4,7 @@
  * store, and does not load the backup code.
  */
 import { type BackupRecords, allRecords, msUntilDue, needsCleanup, readRecords } from '@flotilla/backup/schedule';
-import { createTaskGroup, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
+import { Wakeup, createTaskGroup, timeoutSignal, repeat } from '@flotilla/base';
 import { type Component, requireProvided, readMachineRecord, stateDirectoryAt } from '@flotilla/cluster';
 import type { EtcdClient } from '@flotilla/store-client';
 
@@ -16,7 +16,7 @@ export interface BackupScheduleOptions {
 }
 
 /** The delay after a failure, and between attempts to reach a pod in order to run its post-backup hook. */
-const retryMs = 10_000;
+const periodMs = 10_000;
 /**
  * The longest wait before the time of the next backup is recalculated. The limit is needed because the wall clock may
  * jump.
@@ -29,6 +29,7 @@ export const backupSchedule: Component<BackupScheduleOptions> = {
     const { clock, env } = context;
     const [logger, state, group] = [context.logger(), stateDirectoryAt(stateDirectory), createTaskGroup()];
     const { signal } = group;
+    const wakeup = new Wakeup();
     /** The start time of the last backup run, and the monotonic time at which this server observed that start. */
     let seen: { readonly startedMs: number | undefined; readonly atMs?: number } | undefined;
 
@@ -45,11 +46,13 @@ export const backupSchedule: Component<BackupScheduleOptions> = {
       const waitMs = dueInMs(records);
       if (records.lockHolder !== undefined || (waitMs > 0 && !needsCleanup(records))) {
         const isIdle = records.lockHolder !== undefined || waitMs === Infinity;
-        return await awaitChange(
+        await awaitChange(
           admin.etcd,
           records,
           isIdle ? [signal] : [signal, timeoutSignal(Math.min(waitMs, longestWaitMs))],
         );
+        // The records are read again without a pause.
+        return wakeup.wake();
       }
       // No backup is taken until `flotilla restore` has marked the machine record as complete, because until then the
       // schedule is still the old cluster's.
@@ -63,19 +66,10 @@ export const backupSchedule: Component<BackupScheduleOptions> = {
           runScheduledWork(session, (present) => dueInMs(present) === 0),
         );
       }
-      await sleep(clock, retryMs, signal);
     }
 
-    group.run('backup schedule', async () => {
-      let failure: string | undefined;
-      while (!signal.aborted) {
-        const reason = await step().then(() => undefined, errorMessageOf);
-        if (reason !== undefined && reason !== failure && !signal.aborted)
-          logger.warn('failed to follow the backup schedule', { reason });
-        failure = reason;
-        if (reason !== undefined) await sleep(clock, retryMs, signal);
-      }
-    });
+    const warning = { logger, message: 'failed to follow the backup schedule' };
+    group.run('backup schedule', () => repeat(step, { clock, signal, periodMs, wakeup, warning }));
     return Promise.resolve(group);
   },
 };

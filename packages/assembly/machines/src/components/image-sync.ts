@@ -8,7 +8,15 @@
 import { existsSync } from 'node:fs';
 import { type ConfigMap, configMaps } from '@flotilla/api';
 import { createInformer, parseResourceVersion } from '@flotilla/api-client';
-import { type Clock, createBackoff, createTaskGroup, errorMessageOf, sleep, systemRandomness } from '@flotilla/base';
+import {
+  type Clock,
+  createBackoff,
+  createTaskGroup,
+  errorMessageOf,
+  systemRandomness,
+  repeat,
+  Wakeup,
+} from '@flotilla/base';
 import { type Component, adminApi } from '@flotilla/cluster';
 import { type ImageServerFiles, readImageServers } from '@flotilla/kubelet/daemon';
 import { type SharedImage, parseSharedImages, sharedImagesMap, storedImageName } from '@flotilla/oci/shared-images';
@@ -32,8 +40,8 @@ export const imageSync: Component<ImageSyncOptions> = {
     const { namespace, name } = sharedImagesMap;
     const selection = { namespace, fieldSelector: `metadata.name=${name}` };
     const informer = createInformer(adminApi(context), configMaps, { ...selection, clock, logger });
-    let changed = new AbortController();
-    const wake = (): void => changed.abort();
+    const wakeup = new Wakeup();
+    const { wake } = wakeup;
     const withdrawn = new Set<string>();
     const updated = (old: ConfigMap, current: ConfigMap): void => {
       for (const digest of findWithdrawnDigests(old, current)) withdrawn.add(digest);
@@ -43,19 +51,19 @@ export const imageSync: Component<ImageSyncOptions> = {
     const group = createTaskGroup();
     informer.start(group);
     group.run('image sync', async (signal) => {
-      const retry = createBackoff({ initialMs: 1_000, maxMs: 60_000 }, systemRandomness);
+      const backoff = createBackoff({ initialMs: 1_000, maxMs: 60_000 }, systemRandomness);
       await informer.waitForSync(signal);
-      while (!signal.aborted) {
-        changed = new AbortController();
+      const round = async () => {
         const listed = parseSharedImages(informer.list()[0]?.data);
         const failures = await syncImages({ listed, withdrawn }, { ...options, clock, signal }).catch(
           (error: unknown) => [errorMessageOf(error)],
         );
-        if (signal.aborted) return;
+        if (signal.aborted) return undefined;
         for (const reason of failures) logger.warn('failed to copy a shared image', { reason });
-        if (failures.length === 0) retry.reset();
-        await sleep(clock, failures.length === 0 ? intervalMs : retry.nextMs(), signal, changed.signal);
-      }
+        if (failures.length === 0) backoff.reset();
+        return failures.length === 0 ? undefined : { delayMs: backoff.nextMs() };
+      };
+      await repeat(round, { clock, signal, periodMs: intervalMs, wakeup });
     });
     return Promise.resolve({ close: () => group.close() });
   },

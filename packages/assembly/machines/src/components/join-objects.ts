@@ -6,7 +6,7 @@ import { setMaxListeners } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { configMaps } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { allEnded, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
+import { allEnded, createTaskGroup, errorMessageOf, repeat } from '@flotilla/base';
 import { type Component, adminApi } from '@flotilla/cluster';
 import { splitHostPort } from '@flotilla/api-client/daemon';
 import { ensureObject } from '@flotilla/cluster/objects';
@@ -22,7 +22,8 @@ export interface JoinObjectsOptions extends JoinSettings {
 }
 
 const intervalMs = 30_000;
-const retryMs = 500;
+/** Each further failure in a row adds this much to the pause before the next attempt. */
+const backoffStepMs = 500;
 
 export const joinObjects: Component<JoinObjectsOptions> = {
   start(options, context) {
@@ -30,19 +31,15 @@ export const joinObjects: Component<JoinObjectsOptions> = {
     const group = createTaskGroup();
     // The listener limit is lifted because all objects are read concurrently, and each request listens to this signal.
     setMaxListeners(0, group.signal);
-    group.run('join objects', async (signal) => {
-      for (let failures = 0; !signal.aborted;) {
-        try {
-          await reconcile(api, options, signal);
-          failures = 0;
-        } catch (error) {
-          failures += 1;
-          if (!signal.aborted)
-            logger.warn('failed to reconcile the objects for joining', { reason: errorMessageOf(error) });
-        }
-        await sleep(context.clock, failures === 0 ? intervalMs : Math.min(failures * retryMs, intervalMs), signal);
-      }
-    });
+    let failures = 0;
+    const round = async () => {
+      const reason = await reconcile(api, options, group.signal).then(() => undefined, errorMessageOf);
+      failures = reason === undefined ? 0 : failures + 1;
+      if (reason === undefined || group.signal.aborted) return undefined;
+      logger.warn('failed to reconcile the objects for joining', { reason });
+      return { delayMs: Math.min(failures * backoffStepMs, intervalMs) };
+    };
+    group.run('join objects', (signal) => repeat(round, { clock: context.clock, signal, periodMs: intervalMs }));
     return Promise.resolve({ close: () => group.close() });
   },
 };

@@ -4,7 +4,7 @@
  * ready, it closes the connections to the failed server. A machine that has lost power sends no TCP reset, so the
  * clients' watches would otherwise hang for minutes.
  */
-import { type Logger, createTaskGroup, endAll, sleep, systemRandomness, untilSharedMoment } from '@flotilla/base';
+import { type Logger, createTaskGroup, endAll, systemRandomness, untilSharedMoment, repeat } from '@flotilla/base';
 import { type Component, loopback, stateDirectoryAt } from '@flotilla/cluster';
 import { readApiServers, splitHostPort } from '@flotilla/api-client/daemon';
 import { type Forwarder, startForwarder } from '@flotilla/network';
@@ -22,7 +22,7 @@ export interface LoopbackBalancerOptions {
   readonly probePeriodMs: number;
 }
 
-const retryMs = 1_000;
+const unreadyPeriodMs = 1_000;
 /**
  * The probe timeouts. They are generous because switching servers makes all clients on the machine reconnect and
  * relist, which only adds load to a cluster that is already slow.
@@ -44,13 +44,12 @@ export const loopbackBalancer: Component<LoopbackBalancerOptions> = {
     const forwarder = await startForwarder({ listen: { host: loopback, port }, backends, clock, logger });
     const probing = { forwarder, servers, own, logger, probe };
     const group = createTaskGroup();
-    group.run('API server probes', async (signal) => {
-      while (!signal.aborted) {
-        const { next, allReady } = await probeRound(current, probing);
-        current = next;
-        await sleep(clock, allReady ? untilSharedMoment(clock, probePeriodMs) : retryMs, signal);
-      }
-    });
+    const round = async () => {
+      const { next, allReady } = await probeRound(current, probing);
+      current = next;
+      return allReady ? { delayMs: untilSharedMoment(clock, probePeriodMs) } : undefined;
+    };
+    group.run('API server probes', (signal) => repeat(round, { clock, signal, periodMs: unreadyPeriodMs }));
     const close = () => endAll([() => forwarder.close(), () => probe.close(), () => group.close()]);
     return { stopped: group.stopped, close };
   },
@@ -80,8 +79,8 @@ async function probeRound(current: string | undefined, probing: Probing): Promis
   const next = used.find((_, i) => results[i]) ?? (await probe.firstReady(others()));
   if (next === undefined) return { next: current, allReady: false };
   if (next !== current) logger.info('switched to another API server', { from: current, to: next });
-  // The clients reconnect in a later turn of the event loop, by which time the caller has made `next` the current
-  // server.
+  // The clients reconnect in a later iteration of the event loop, by which time the caller has made `next` the
+  // current server.
   for (const server of failed) forwarder.disconnect(server);
   return { next, allReady: failed.length === 0 };
 }

@@ -3,7 +3,7 @@
  * never deletes an object.
  */
 import { existsSync } from 'node:fs';
-import { createTaskGroup, endAll, sleep } from '@flotilla/base';
+import { createTaskGroup, endAll, repeat } from '@flotilla/base';
 import { type Component, requireProvided } from '@flotilla/cluster';
 import { connectionTo } from '@flotilla/api-client/raw-connection';
 import { followManifestFolder } from '@flotilla/cluster/manifest-folder';
@@ -36,7 +36,7 @@ export const manifests: Component<ManifestsOptions> = {
     };
     const group = createTaskGroup();
     group.run('manifests', async (signal) => {
-      while (!signal.aborted && !isWanted()) await sleep(clock, missingFolderPollMs, signal);
+      await repeat(() => (isWanted() ? 'stop' : undefined), { clock, signal, periodMs: missingFolderPollMs });
       const tell = (result: string): void => logger.info('applied a manifest file', { result });
       const connect = () => connectionTo(admin.access);
       await followManifestFolder({ folder, connect, server: nodeName, tell, onProblem, clock, signal });

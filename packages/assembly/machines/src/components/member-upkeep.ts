@@ -3,7 +3,7 @@
  * has changed, and has the member promoted when there are enough learners. It exits once the member is a voter with the
  * correct URL, so it adds no overhead on a voter.
  */
-import { createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
+import { createTaskGroup, repeat } from '@flotilla/base';
 import {
   type Component,
   type StoreTlsFiles,
@@ -55,17 +55,10 @@ export const memberUpkeep: Component<MemberUpkeepOptions> = {
       return false;
     }
 
-    group.run('member upkeep', async (signal) => {
-      while (!signal.aborted) {
-        try {
-          if (await reconcile()) return;
-        } catch (error) {
-          if (!signal.aborted)
-            logger.warn("failed to reconcile this server's member", { reason: errorMessageOf(error) });
-        }
-        await sleep(clock, periodMs, signal);
-      }
-    });
+    const warning = { logger, message: "failed to reconcile this server's member" };
+    group.run('member upkeep', (signal) =>
+      repeat(async () => ((await reconcile()) ? 'stop' : undefined), { clock, signal, periodMs, warning }),
+    );
     return Promise.resolve(group);
   },
 };

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { dirname, relative } from 'node:path';
-import { type Logger, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
+import { type Logger, errorCodeOf, errorMessageOf, poll } from '@flotilla/base';
 import { buildKubeconfig } from '@flotilla/base/kubeconfig';
 import {
   type Component,
@@ -39,7 +39,7 @@ export const nodeCredential: Component<NodeCredentialOptions> = {
     const file = nodeCertificateFile(state, nodeName);
     if (own !== undefined && !isCertificateValid(file, clock.wallMs())) {
       const probe = openApiProbe(state, { answerMs: 30_000 });
-      while (!(await probe.isReady(own))) await sleep(clock, probeMs);
+      await poll(() => probe.isReady(own), { clock, interval: probeMs });
       probe.close();
       const { signal } = new AbortController();
       const enrollment = {

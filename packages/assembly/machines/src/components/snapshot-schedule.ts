@@ -3,10 +3,10 @@
  * store has no quorum.
  */
 import { rmSync } from 'node:fs';
+import { createTaskGroup, repeat } from '@flotilla/base';
 import { type Component, requireProvided } from '@flotilla/cluster';
 import { listSnapshots, prepareSnapshotDirectory, snapshotFile } from '../snapshots/snapshot-files.ts';
 import { planSnapshots, readSchedule, saveSnapshot } from '../snapshots/snapshots.ts';
-import { runPeriodically } from './periodically.ts';
 
 export interface SnapshotScheduleOptions {
   readonly directory: string;
@@ -18,7 +18,9 @@ export const scheduledSnapshots: Component<SnapshotScheduleOptions> = {
   start({ directory }, context) {
     const { api, etcd } = requireProvided(context.shared.admin, "the administrator's client");
     const [logger, clock] = [context.logger(), context.clock];
-    return runPeriodically({ task: 'take a scheduled snapshot', periodMs, clock, logger }, async (signal) => {
+    const group = createTaskGroup();
+    const { signal } = group;
+    const round = async (): Promise<void> => {
       const schedule = await readSchedule(api, signal);
       prepareSnapshotDirectory(directory);
       const plan = () => planSnapshots(listSnapshots(directory), schedule, clock.wallMs());
@@ -27,6 +29,9 @@ export const scheduledSnapshots: Component<SnapshotScheduleOptions> = {
         logger.info('saved a snapshot', { file, revision: await saveSnapshot(etcd, file, signal) });
       }
       for (const { file } of plan().expired) rmSync(file);
-    });
+    };
+    const warning = { logger, message: 'failed to take a scheduled snapshot' };
+    group.run('snapshot schedule', () => repeat(round, { clock, signal, periodMs, initialDelayMs: periodMs, warning }));
+    return Promise.resolve(group);
   },
 };

@@ -1,12 +1,12 @@
 /**
  * This component publishes the status of the store's members. Only the server whose member is the leader publishes it.
  */
+import { createTaskGroup, repeat } from '@flotilla/base';
 import { type Component, type StoreTlsFiles, requireProvided } from '@flotilla/cluster';
 import type { Member, MemberStatus } from '@flotilla/store-client';
 import { type MemberStatuses, openMemberStatuses } from '../membership/member-statuses.ts';
 import type { StoreAdmin } from '../membership/members.ts';
 import { publishStatusReport } from '../trust/objects.ts';
-import { runPeriodically } from './periodically.ts';
 import type { MemberReport } from './reports.ts';
 
 export interface StoreReportOptions {
@@ -21,19 +21,20 @@ const periodMs = 10_000;
 const keepsUpEntries = 100;
 
 export const storeReport: Component<StoreReportOptions> = {
-  async start({ tls }, context) {
+  start({ tls }, context) {
     const { api, etcd } = requireProvided(context.shared.admin, "the administrator's client");
     const [logger, clock] = [context.logger(), context.clock];
     const asking = openMemberStatuses(tls);
-    const running = await runPeriodically(
-      { task: "publish the store's status", periodMs, firstMs: 1_000, clock, logger },
-      async (signal) => {
-        const { header, leader } = await etcd.maintenance.status(etcd.endpoints[0], { signal });
-        if (leader !== header.memberId) return asking.close();
-        await publishStatusReport(api, 'members', JSON.stringify(await reportsOf({ etcd, signal }, asking)), signal);
-      },
-    );
-    return { stopped: running.stopped, close: () => running.close().finally(() => asking.close()) };
+    const group = createTaskGroup();
+    const { signal } = group;
+    const publish = async (): Promise<void> => {
+      const { header, leader } = await etcd.maintenance.status(etcd.endpoints[0], { signal });
+      if (leader !== header.memberId) return asking.close();
+      await publishStatusReport(api, 'members', JSON.stringify(await reportsOf({ etcd, signal }, asking)), signal);
+    };
+    const warning = { logger, message: "failed to publish the store's status" };
+    group.run('store report', () => repeat(publish, { clock, signal, periodMs, initialDelayMs: 1_000, warning }));
+    return Promise.resolve({ stopped: group.stopped, close: () => group.close().finally(() => asking.close()) });
   },
 };
 

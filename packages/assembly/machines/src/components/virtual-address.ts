@@ -5,7 +5,7 @@
  */
 import { Agent, get } from 'node:https';
 import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
-import { type Clock, type TaskGroup, createTaskGroup, endAll, sleep } from '@flotilla/base';
+import { type Clock, type TaskGroup, createTaskGroup, endAll, repeat } from '@flotilla/base';
 import type { Component } from '@flotilla/cluster';
 import { keepVirtualAddress } from '../virtual-address/keeper.ts';
 
@@ -59,8 +59,10 @@ function watchAgent(group: TaskGroup, url: string, clock: Clock): () => boolean 
         const request = get(url, { agent }, (response) => resolve(response.resume().statusCode === 200));
         request.on('error', () => resolve(false));
       });
-    for (; !signal.aborted; await sleep(clock, probeEveryMs, signal))
+    const probe = async (): Promise<void> => {
       if (await isReady()) readyMs = clock.monotonicMs();
+    };
+    await repeat(probe, { clock, signal, periodMs: probeEveryMs });
   });
   return () => clock.monotonicMs() - readyMs < agentSilenceMs;
 }

@@ -8,9 +8,10 @@ import {
   OperatingError,
   errorCodeOf,
   errorMessageOf,
-  sleep,
   shellWord,
   withAnySignal,
+  retry,
+  poll,
 } from '@flotilla/base';
 import type { StoreTlsFiles } from '@flotilla/cluster';
 import { type EtcdClient, type Member, prefixRange, tryLock } from '@flotilla/store-client';
@@ -43,7 +44,7 @@ const lockKey = '/flotilla/members/lock';
 const lockTtlSeconds = 15;
 const lockPollMs = 100;
 /** The store refuses to remove a voter until the others have been connected for 5 s, so a refusal is retried. */
-const removalRetries = { count: 20, delayMs: 500 };
+const removalAttempts = 21;
 const candidatePrefix = '/flotilla/members/candidates/';
 const candidateKey = ({ id }: Member): string => candidatePrefix + id.toString(16);
 
@@ -58,8 +59,7 @@ export function listMembers({ etcd, signal }: StoreAdmin): Promise<readonly Memb
  */
 export async function withMembersLock<T>(store: StoreAdmin, work: (locked: LockedStore) => Promise<T>): Promise<T> {
   const take = () => tryLock(store.etcd, { key: lockKey, ttlSeconds: lockTtlSeconds, signal: store.signal });
-  let lock = await take();
-  for (; !lock; lock = await take()) await sleep(store.clock, lockPollMs, store.signal);
+  const lock = await poll(take, { clock: store.clock, interval: lockPollMs, wakeSignal: store.signal });
   const { lost, isHeld, release } = lock;
   const checkLock = async (): Promise<void> => {
     if (!(await isHeld())) throw lockLostError();
@@ -170,18 +170,23 @@ async function promote({ etcd, signal, checkLock }: LockedStore, learner: Member
   await etcd.kv.deleteRange({ key: candidateKey(learner) }, { signal });
 }
 
-async function dropMember(store: LockedStore, member: Member, retries = removalRetries.count): Promise<void> {
-  const { etcd, clock, signal, checkLock } = store;
+// oxlint-disable-next-line mechanisms/no-error-text -- etcd gives this refusal no code of its own
+const isUnhealthy = (error: unknown): boolean => errorMessageOf(error).includes('etcdserver: unhealthy cluster');
+
+function dropMember(store: LockedStore, member: Member): Promise<void> {
+  const { clock, signal } = store;
+  const options = { clock, signal, backoff: 500, maxAttempts: removalAttempts, retries: isUnhealthy };
+  return retry((attempt) => tryToDrop(store, member, attempt === removalAttempts), options);
+}
+
+async function tryToDrop({ etcd, signal, checkLock }: LockedStore, member: Member, isLast: boolean): Promise<void> {
   await etcd.kv.deleteRange({ key: candidateKey(member) }, { signal });
   await checkLock();
   try {
     await etcd.cluster.memberRemove(member.id, { signal });
   } catch (error) {
     if (errorCodeOf(error) === 'ETCD_MEMBER_NOT_FOUND') return;
-    if (retries > 0 && errorMessageOf(error).includes('etcdserver: unhealthy cluster')) {
-      await sleep(clock, removalRetries.delayMs, signal);
-      return dropMember(store, member, retries - 1);
-    }
+    if (!isLast && isUnhealthy(error)) throw error;
     // A member that removes itself may shut down before it responds, so the member list decides whether the removal
     // succeeded.
     const members = await etcd.cluster.memberList({ linearizable: true, signal });

@@ -4,7 +4,7 @@
  */
 import { existsSync, readdirSync, rmSync, lstatSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { errorCodeOf, errorMessageOf, removeIfEmpty, sleep } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf, removeIfEmpty, poll } from '@flotilla/base';
 import {
   type MachineRecord,
   type StateDirectory,
@@ -132,9 +132,8 @@ function removePluginSockets(): void {
  * the last pod.
  */
 async function removeCgroupOfPods({ clock, report }: MachineContext): Promise<void> {
-  for (const deadlineMs = clock.monotonicMs() + 10_000; !removePodsCgroup(); await sleep(clock, 100)) {
-    if (clock.monotonicMs() > deadlineMs) return report('a process is left in the cgroup system.slice/flotilla-pods');
-  }
+  if (!(await poll(removePodsCgroup, { clock, interval: 100, timeoutMs: 10_000 })))
+    report('a process is left in the cgroup system.slice/flotilla-pods');
 }
 
 async function removeContainerdPods(endpoint: string, report: MachineContext['report']): Promise<void> {

@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import type { Finding } from '@flotilla/api';
-import { OperatingError, errorMessageOf, ipAddressIn, sleep, timeoutSignal, unlessAborted } from '@flotilla/base';
+import { OperatingError, errorMessageOf, ipAddressIn, timeoutSignal, unlessAborted, poll } from '@flotilla/base';
 import { type MachineRecord, findLastingProblem, serviceOffsets } from '@flotilla/cluster';
 import { probeNamespace, probePodNetwork } from '@flotilla/network';
 import { tryContainerdPod, trySandbox } from '@flotilla/runtime';
@@ -71,12 +71,13 @@ export async function checkWholeCluster(context: MachineContext): Promise<readon
     (subject === `node/${record.nodeName}` && /^(kubelet-unreachable|node-(silent|down|not-ready))$/.test(code));
   const ofTrial = await tryPod(record, signal);
   const endMs = clock.monotonicMs() + settling.maxMs;
-  for (let round = 1; ; round++) {
+  let rounds = 0;
+  const ask = async (): Promise<readonly Finding[] | undefined> => {
     const findings = await askServer(record, context);
-    if (signal.aborted || round === settling.rounds || clock.monotonicMs() > endMs || !findings.some(mayPass))
-      return [...ofTrial, ...findings];
-    await sleep(clock, settling.pauseMs, signal);
-  }
+    const isLast = signal.aborted || ++rounds === settling.rounds || clock.monotonicMs() > endMs;
+    return isLast || !findings.some(mayPass) ? [...ofTrial, ...findings] : undefined;
+  };
+  return poll(ask, { clock, interval: settling.pauseMs, wakeSignal: signal });
 }
 
 async function tryPod({ runtime, nodeName }: MachineRecord, signal: AbortSignal): Promise<readonly Finding[]> {

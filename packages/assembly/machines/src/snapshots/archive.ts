@@ -82,6 +82,7 @@ function webStream(chunks: AsyncIterable<unknown>): ReadableStream<Uint8Array> {
 }
 
 function explained(file: string, cause: unknown): OperatingError {
+  // oxlint-disable-next-line mechanisms/no-error-text -- the errors of the age library have no codes
   if (errorMessageOf(cause).includes('no identity matched')) {
     return new OperatingError('WRONG_PASSPHRASE', `the passphrase does not open ${file}`, { cause });
   }

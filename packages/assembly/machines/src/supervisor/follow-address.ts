@@ -6,7 +6,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { isDeepStrictEqual } from 'node:util';
-import { errorMessageOf, isInRanges, isRecord, sleep, shellWord } from '@flotilla/base';
+import { errorMessageOf, isInRanges, isRecord, shellWord, repeat } from '@flotilla/base';
 import { type MachineRecord, type StateDirectory, writeMachineRecord } from '@flotilla/cluster';
 import { replaceFile } from '@flotilla/base/atomic-file';
 import { type MachineContext, requireRecord } from '../context.ts';
@@ -124,10 +124,11 @@ export function createAddressFollower(context: MachineContext): AddressFollower 
 
   return {
     async awaitAddress() {
-      for (; !context.signal.aborted; await sleep(clock, checkEveryMs, context.signal)) {
+      let found: MachineRecord | undefined;
+      const settle = async (): Promise<MachineRecord | undefined> => {
         const record = requireRecord(state);
         const { own, present } = await look(record);
-        if (!own) continue;
+        if (!own) return undefined;
         if (own.address === record.address) return record;
         report(`this machine's address has changed from ${record.address} to ${own.address}`);
         const moved = { ...record, address: own.address, interface: own.interface };
@@ -135,18 +136,23 @@ export function createAddressFollower(context: MachineContext): AddressFollower 
         remember(own, present);
         goneForMs = 0;
         return requireRecord(state);
-      }
-      return undefined;
+      };
+      const options = { clock, signal: context.signal, periodMs: checkEveryMs };
+      await repeat(async () => ((found = await settle()) ? 'stop' : undefined), options);
+      return found;
     },
     async untilChanged(record, signal) {
-      for (let settled: string | undefined; !signal.aborted; await sleep(clock, checkEveryMs, signal)) {
+      let settled: string | undefined;
+      const check = async () => {
         // This cheap comparison comes first because it spawns no child process, unlike the full check in `look`.
         const now = summarizeAddresses(record);
-        if (now === settled) continue;
+        if (now === settled) return undefined;
         const { own } = await look(record);
-        if (own && own.address !== record.address) return;
+        if (own && own.address !== record.address) return 'stop' as const;
         settled = own && now;
-      }
+        return undefined;
+      };
+      await repeat(check, { clock, signal, periodMs: checkEveryMs });
     },
   };
 }

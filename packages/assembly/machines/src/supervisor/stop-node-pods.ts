@@ -3,7 +3,7 @@
  * machine shuts down or leaves its cluster.
  */
 import { closeSync, existsSync, openSync } from 'node:fs';
-import { OperatingError, errorCodeOf, createLogger, endAll, sleep } from '@flotilla/base';
+import { OperatingError, errorCodeOf, createLogger, endAll, retry } from '@flotilla/base';
 import { type PodWait, type StateDirectory, machineRunDirectory, openPodShutdown } from '@flotilla/cluster';
 import { reopenRuntime, serveShutdown } from '@flotilla/kubelet/daemon';
 import { createKeptPodStopper } from '@flotilla/kubelet';
@@ -12,7 +12,7 @@ import { createKeptPodStopper } from '@flotilla/kubelet';
  * The retry policy for when the runtime's data directory is in use. A kubelet that is starting or exiting holds it
  * briefly without answering requests.
  */
-const busyRetry = { attempts: 30, delayMs: 1_000 };
+const busyRetry = { maxAttempts: 30, backoff: 1_000 };
 
 /**
  * Stops the machine's pods, whether or not Flotilla is running. The node reports NotReady, and starts no pods until
@@ -24,14 +24,11 @@ export async function stopNodePods(state: StateDirectory, nodeName: string, wait
   const directory = state.node(nodeName);
   // The run directory is cleared at boot. If it is missing, no pod has run since then, so there is nothing to stop.
   if (!existsSync(machineRunDirectory)) return;
-  for (let attempt = 1; !(await requestShutdown(directory, wait)); attempt++) {
-    try {
-      return await stopWithoutKubelet(state, directory, wait);
-    } catch (error) {
-      if (errorCodeOf(error) !== 'DATA_DIR_IN_USE' || attempt === busyRetry.attempts || wait.kill.aborted) throw error;
-    }
-    await sleep(wait.clock, busyRetry.delayMs);
-  }
+  const stop = async (): Promise<void> => {
+    if (!(await requestShutdown(directory, wait))) await stopWithoutKubelet(state, directory, wait);
+  };
+  const retries = (error: unknown): boolean => errorCodeOf(error) === 'DATA_DIR_IN_USE' && !wait.kill.aborted;
+  await retry(stop, { ...busyRetry, clock: wait.clock, retries });
 }
 
 /**

@@ -16,10 +16,10 @@ import {
   OperatingError,
   errorCodeOf,
   errorMessageOf,
-  sleep,
   systemClock,
   timeoutSignal,
   shellWord,
+  retry,
 } from '@flotilla/base';
 import { makeKey } from '@flotilla/base/certificate-signing-request';
 import { type StateDirectory, type WaitMonitor, writeKeyFile } from '@flotilla/cluster';
@@ -132,6 +132,7 @@ function keyIn(pem: string): string | undefined {
 
 function explained(error: unknown, { nodeName, credential }: Enrollment): unknown {
   if (isReason(error, 'Unauthorized') && 'token' in credential) return tokenRejected();
+  // oxlint-disable-next-line mechanisms/no-error-text -- NodeNameTaken is the reason in the request's Denied condition
   if (errorCodeOf(error) === 'CERTIFICATE_DENIED' && errorMessageOf(error).includes('NodeNameTaken'))
     return nameTaken(nodeName);
   return error;
@@ -178,13 +179,6 @@ async function isAccepted(call: Promise<unknown>): Promise<boolean> {
 export async function revokeOwnNode(api: ApiClient, name: string): Promise<void> {
   // Connection errors are retried, because the API server closes all of the node's connections on revocation, possibly
   // before it has responded. A retry may use another of those closed connections.
-  for (let attempt = 1; ; attempt++) {
-    try {
-      await isAccepted(revokeNode(api, name));
-      return;
-    } catch (error) {
-      if (!isUnreachable(error) || attempt === revokeAttempts) throw error;
-      await sleep(systemClock, revokePauseMs);
-    }
-  }
+  const options = { clock: systemClock, backoff: revokePauseMs, maxAttempts: revokeAttempts, retries: isUnreachable };
+  await retry(() => isAccepted(revokeNode(api, name)), options);
 }

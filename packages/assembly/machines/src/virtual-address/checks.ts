@@ -2,7 +2,7 @@
  * Contains the preflight checks for `--virtual-ip`. Each check returns a list of problems, one sentence per problem.
  */
 import { isServableAddress } from '@flotilla/api';
-import { type Clock, ipv4Number, isInRanges, parseIpv4Range, sleep, shellWord } from '@flotilla/base';
+import { type Clock, ipv4Number, isInRanges, parseIpv4Range, shellWord, poll } from '@flotilla/base';
 import type { ClusterSettings } from '@flotilla/cluster';
 import { type AssignedAddress, assignedAddresses } from '../system/addresses.ts';
 import { holderTimings } from './holder.ts';
@@ -68,11 +68,14 @@ export async function virtualAddressProblems(
   if (problems.length > 0 || !beside) return problems;
   const users = new Set<string>();
   const link = await openLink({ name: beside.interface, address, onHeard: ({ mac }) => users.add(mac), clock });
+  let sent = 0;
+  const probe = async (): Promise<boolean> => {
+    if (sent++ === probes || users.size > 0) return true;
+    await link.perform(['probe']);
+    return false;
+  };
   try {
-    for (let sent = 0; sent < probes && users.size === 0; sent++) {
-      await link.perform(['probe']);
-      await sleep(clock, holderTimings.probeEveryMs, signal);
-    }
+    await poll(probe, { clock, interval: holderTimings.probeEveryMs, wakeSignal: signal });
   } finally {
     await link.close();
   }

@@ -4,7 +4,7 @@
  */
 import { leases } from '@flotilla/api';
 import { type ApiClient, isAlreadyExists, isConflict, unlessNotFound } from '@flotilla/api-client';
-import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, repeat } from '@flotilla/base';
 import type { LeaseView } from './holder.ts';
 import { leaseDurationMs, mayWriteLease, renewEveryMs, renewedLease, virtualAddressLease } from './lease.ts';
 
@@ -76,7 +76,7 @@ export function createElection(options: ElectionOptions): Election {
     view,
     async run(signal) {
       let [limitMs, isFailing] = [roundLimitMinMs, false];
-      while (!signal.aborted) {
+      const timedRound = async () => {
         const [startedMs, before, over] = [clock.monotonicMs(), view(), new AbortController()];
         const abort = (): void => over.abort();
         const timer = clock.after(limitMs, abort);
@@ -91,8 +91,9 @@ export function createElection(options: ElectionOptions): Election {
         if (view() !== before) onChange();
         const tookMs = clock.monotonicMs() - startedMs;
         limitMs = Math.min(Math.max(roundLimitMinMs, 3 * tookMs), roundLimitMaxMs);
-        await sleep(clock, Math.max(0, renewEveryMs - tookMs), signal);
-      }
+        return { delayMs: Math.max(0, renewEveryMs - tookMs) };
+      };
+      await repeat(timedRound, { clock, signal, periodMs: renewEveryMs });
     },
   };
 }

@@ -2,7 +2,7 @@
  * Manages the virtual address on a server by connecting the Lease election, the network link, and the state machine in
  * `holder.ts`. It is active while the server has a link in the virtual address's subnet.
  */
-import { createTaskGroup, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
+import { createTaskGroup, errorMessageOf, timeoutSignal, repeat, Wakeup } from '@flotilla/base';
 import { type ElectionOptions, createElection } from './election.ts';
 import { type HolderState, holdsLease, stepHolder } from './holder.ts';
 import { releaseLease } from './lease.ts';
@@ -14,7 +14,6 @@ export interface KeeperOptions extends Pick<ElectionOptions, 'api' | 'nodeName' 
   readonly preferredLink: string;
 }
 
-const retryMs = 1_000;
 const releaseTimeoutMs = 1_000;
 /**
  * Another machine is reported as a rival once it has kept answering ARP requests for the virtual address for this long.
@@ -28,13 +27,8 @@ const rivalAfterMs = 5_000;
  */
 export async function keepVirtualAddress(options: KeeperOptions, signal: AbortSignal): Promise<void> {
   const { address, preferredLink, clock, logger } = options;
-  let told: string | undefined;
-  for (; !signal.aborted; await sleep(clock, retryMs, signal)) {
-    const reason = await campaign(options, signal).then(() => undefined, errorMessageOf);
-    if (reason !== undefined && reason !== told)
-      logger.warn("this server can't hold the virtual address", { address, preferredLink, reason });
-    told = reason;
-  }
+  const warning = { logger, message: "this server can't hold the virtual address", fields: { address, preferredLink } };
+  await repeat(() => campaign(options, signal), { clock, signal, periodMs: 1_000, warning });
 }
 
 /**
@@ -46,8 +40,8 @@ async function campaign(options: KeeperOptions, signal: AbortSignal): Promise<vo
   const { api, nodeName, address, preferredLink, clock, logger } = options;
   const name = findLink(address, preferredLink);
   if (name === undefined) throw new Error('no Ethernet link that is up has an address in its subnet');
-  let woken = new AbortController();
-  const wake = (): void => woken.abort();
+  const wakeup = new Wakeup();
+  const { wake } = wakeup;
   const heard = new Set<Heard['type']>();
   let rival: { readonly mac: string; readonly firstMs: number; readonly lastMs: number } | undefined;
   const recentRival = () => (rival && clock.monotonicMs() - rival.lastMs < rivalAfterMs ? rival : undefined);
@@ -69,23 +63,22 @@ async function campaign(options: KeeperOptions, signal: AbortSignal): Promise<vo
   };
   const link = await openLink({ name, address, onHeard, clock });
   const group = createTaskGroup();
-  signal.addEventListener('abort', wake);
-  let state: HolderState = { type: 'idle' };
+  let state = { type: 'idle' } as HolderState;
   try {
     // First remove the virtual address from the interface, because a killed helper process may have left it there.
     await link.perform(['drop']);
     group.run('election', (running) => election.run(running));
-    while (!signal.aborted && findLink(address, name) === name) {
-      woken = new AbortController();
+    const round = async () => {
+      if (findLink(address, name) !== name) return 'stop' as const;
       const [lease, heardAnswer, heardClaim] = [election.view(), heard.delete('answer'), heard.delete('claim')];
       const step = stepHolder(state, { nowMs: clock.monotonicMs(), lease, heardAnswer, heardClaim });
       await link.perform(step.actions);
       if (step.state.type !== state.type) logger.info(stateMessages[step.state.type], { address, link: name, lease });
       state = step.state;
-      await sleep(clock, step.waitMs, woken.signal);
-    }
+      return { delayMs: step.waitMs };
+    };
+    await repeat(round, { clock, signal, periodMs: 0, wakeup });
   } finally {
-    signal.removeEventListener('abort', wake);
     await Promise.all([link.close(), group.close()]);
     if (state.type !== 'idle') logger.info(stateMessages.idle, { address, link: name });
     if (holdsLease(election.view())) {

@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { networkInterfaces, uptime } from 'node:os';
 import { createInterface } from 'node:readline';
-import { type Clock, OperatingError, isInRanges, readTail } from '@flotilla/base';
+import { type Clock, OperatingError, isInRanges, readTail, deferToEventLoop } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { perlProgram, toolEnvironment } from '@flotilla/linux';
 import { type HolderAction, holderTimings } from './holder.ts';
@@ -94,9 +94,8 @@ export async function openLink({ name, address, onHeard, clock }: LinkOptions): 
    */
   const killUnless = async (done: Promise<unknown>): Promise<void> => {
     let isDone = false;
-    // Defer the kill with `setImmediate`. If this process was stalled, the child's reply may already be waiting, and is
-    // then processed first.
-    const timer = clock.after(holderTimings.lifetimeMs, () => setImmediate(() => isDone || child.kill('SIGKILL')));
+    // Defer the kill, so that a reply that arrived while this process was stalled is processed first.
+    const timer = clock.after(holderTimings.lifetimeMs, () => deferToEventLoop(() => isDone || child.kill('SIGKILL')));
     await done.finally(() => {
       isDone = true;
       timer.cancel();

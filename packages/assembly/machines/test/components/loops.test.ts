@@ -7,36 +7,17 @@ import { allRecords } from '@flotilla/backup/schedule';
 import { createManualClock } from '@flotilla/base';
 import { createSteppedClock, day } from '@flotilla/base/test/support/clocks';
 import { until } from '@flotilla/base/test/support/until';
-import { createDirectory, createRecordingLogger } from '@flotilla/base/test/support/bench';
+import { createDirectory } from '@flotilla/base/test/support/bench';
 import { openImageLibrary } from '@flotilla/oci';
 import { packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import type { EtcdClient } from '@flotilla/store-client';
 import t from 'tap';
 import { syncImages } from '../../dist/components/image-sync.js';
-import { runPeriodically } from '../../dist/components/periodically.js';
 import { addNode, createContext, signal, startKind } from '../support/bench.ts';
 
 /** Returns a request that hangs until its signal is aborted, and then fails. */
 const hang = (limit: AbortSignal): Promise<never> =>
   new Promise((_, reject) => limit.addEventListener('abort', () => reject(new Error('aborted'))));
-
-t.test('runPeriodically logs a failure unless it repeats the previous one or is caused by stopping', async (t) => {
-  const [clock, logger, outcomes] = [createManualClock(), createRecordingLogger(), ['a', 'a', 'b', 'ok', 'b']];
-  const runsAtMs: number[] = [];
-  const startMs = clock.monotonicMs();
-  const running = await runPeriodically({ task: 'work', periodMs: 10, clock, logger }, async (limit) => {
-    runsAtMs.push(clock.monotonicMs() - startMs);
-    const outcome = outcomes.shift() ?? (await hang(limit));
-    if (outcome !== 'ok') throw new Error(outcome);
-  });
-  await clock.advance(100);
-  await running.close();
-  t.strictSame(runsAtMs, [10, 20, 30, 40, 50, 60]);
-  t.strictSame(
-    logger.lines,
-    ['a', 'b', 'b'].map((reason) => ['warn', 'failed to work', { reason }]),
-  );
-});
 
 t.test('the member-upkeep component ends once its member is a voter, and is silent when it is stopped', async (t) => {
   const [clock, peerUrl] = [createManualClock(), 'https://192.0.2.1:2380'];
