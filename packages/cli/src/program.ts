@@ -51,6 +51,6 @@ function addHooks(command: Command, properties: CommandProperties, context: Prog
   if (writesForPods) command.hook('preAction', async () => (await import('./process-settings.ts')).usePodSettings());
   if (startWaitMs > 0 && command.options.some(({ long }) => long === '--state-dir'))
     command.hook('preAction', async () =>
-      (await import('./local-cluster/turns.ts')).waitForStart(command, startWaitMs, context),
+      (await import('./local-cluster/concurrent-commands.ts')).waitForStart(command, startWaitMs, context),
     );
 }

@@ -3,7 +3,7 @@
  * short messages without stack traces.
  */
 import { once } from 'node:events';
-import { errorCodeOf, systemClock, unlessAborted } from '@flotilla/base';
+import { errorCodeOf, systemClock, unlessAborted, yieldToEventLoop } from '@flotilla/base';
 import { type Command, CommanderError } from 'commander';
 import { type CommandRow, propertiesOf } from './command-row.ts';
 import { findCommand } from './command-table.ts';
@@ -42,7 +42,7 @@ export async function runProgram(args: readonly string[]): Promise<number> {
 async function untilFlushed(stream: NodeJS.WriteStream): Promise<void> {
   if (stream.writableLength > 0) await new Promise((resolve) => void stream.write('', resolve));
   // A write that has failed, as on a full disk, emits its error in a later tick.
-  await new Promise((resolve) => void setImmediate(resolve));
+  await yieldToEventLoop();
 }
 
 /**

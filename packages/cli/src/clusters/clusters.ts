@@ -18,9 +18,9 @@ import {
   errorMessageOf,
   isLoopbackAddress,
   shellWord,
-  sleep,
   systemClock,
   textTable,
+  within,
 } from '@flotilla/base';
 import { apiServers } from '@flotilla/machines/tokens';
 import * as addon from '@flotilla/multicluster';
@@ -202,7 +202,7 @@ export async function agent({ client, access, signal }: Session): Promise<void> 
     identity,
     logger: createLogger({ component: 'clusternet-agent', level: 'info' }),
   });
-  await Promise.race([running.stopped, sleep(systemClock, Infinity, signal)]);
+  await within(running.stopped, { clock: systemClock, timeoutMs: Infinity, signal });
   await running.close();
 }
 

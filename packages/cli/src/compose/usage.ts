@@ -1,6 +1,6 @@
 /** Implements `flotilla compose top` and `stats`, which show the processes of replicas and the resources that they use. */
 import { keyOf } from '@flotilla/api-client';
-import { OperatingError, sleep, systemClock, textTable } from '@flotilla/base';
+import { OperatingError, systemClock, textTable, repeat } from '@flotilla/base';
 import { readUsage } from '@flotilla/capacity';
 import { listReplicasOf, readState } from '@flotilla/compose/project';
 import { listRunningReplicas, runInPod, runningPods } from '@flotilla/compose/commands/container/exec';
@@ -56,7 +56,7 @@ const statsIntervalMs = 5_000;
 /** Prints what the metrics API reports. A replica that has not been measured yet shows `--`, as in Docker. */
 export async function stats(session: Session, flags: StatsFlags): Promise<void> {
   const { api, namespace, signal } = session;
-  while (!signal.aborted) {
+  const print = async (): Promise<void> => {
     const [state, usage] = await Promise.all([readState(session), readUsage(api, { namespace, signal })]);
     const services = [...servicesInCluster(session, state).values()];
     const running = new Set(services.flatMap(runningPods));
@@ -73,7 +73,6 @@ export async function stats(session: Session, flags: StatsFlags): Promise<void> 
         };
       });
     formatRows(rows, flags.format, ['Name', 'CPUPerc', 'MemUsage']).forEach(session.print);
-    if (!flags.stream) return;
-    await sleep(systemClock, statsIntervalMs, signal);
-  }
+  };
+  await (flags.stream ? repeat(print, { clock: systemClock, signal, periodMs: statsIntervalMs }) : print());
 }

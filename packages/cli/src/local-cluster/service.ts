@@ -5,7 +5,7 @@
  */
 import { appendFileSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { OperatingError, endAfter, removeOwnTree, sleep, systemClock, shellWord } from '@flotilla/base';
+import { OperatingError, endAfter, removeOwnTree, sleep, systemClock, shellWord, poll } from '@flotilla/base';
 import { type StateDirectory, packageFiles, prepareStateDirectory, readRunning } from '@flotilla/cluster';
 import {
   type ServiceSpec,
@@ -114,21 +114,21 @@ async function startService(state: StateDirectory, { signal, waits }: ProgramCon
   let output = '';
   const lastWait = () => [...output.matchAll(/still waiting after \d+ s: (.*)/g)].at(-1)?.[1];
   const hide = waits?.show(() => lastWait() ?? `the service has not started the cluster; see ${log}`);
-  try {
-    for (;;) {
-      await sleep(systemClock, pollMs, signal);
-      signal.throwIfAborted();
-      const isRunning = await service.isRunning();
-      const bytes = readFileSync(log);
-      // If the log is now shorter than the saved offset, it has been rotated, so read it from the start.
-      output = bytes.subarray(bytes.length < offset ? 0 : offset).toString();
-      if (!isRunning) {
-        const reason = /^flotilla: ([^]*)\n/m.exec(output)?.[1];
-        throw new OperatingError('UP_FAILED', reason ?? `the service ended before the cluster was ready; see ${log}`);
-      }
-      const end = output.search(/^Logs: /m);
-      if (end >= 0) return output.slice(0, end);
+  const readWhenReady = async (): Promise<string | undefined> => {
+    const isRunning = await service.isRunning();
+    const bytes = readFileSync(log);
+    // If the log is now shorter than the saved offset, it has been rotated, so read it from the start.
+    output = bytes.subarray(bytes.length < offset ? 0 : offset).toString();
+    if (!isRunning) {
+      const reason = /^flotilla: ([^]*)\n/m.exec(output)?.[1];
+      throw new OperatingError('UP_FAILED', reason ?? `the service ended before the cluster was ready; see ${log}`);
     }
+    const end = output.search(/^Logs: /m);
+    return end >= 0 ? output.slice(0, end) : undefined;
+  };
+  try {
+    await sleep(systemClock, pollMs, signal);
+    return await poll(readWhenReady, { clock: systemClock, signal, interval: pollMs });
   } finally {
     hide?.();
   }

@@ -3,14 +3,12 @@
  * `--apply` and the manifest folder are applied only once all of them exist.
  */
 import { openKubeConnection } from '@flotilla/api-client/raw-connection';
-import { OperatingError, errorMessageOf, sleep, systemClock } from '@flotilla/base';
+import { OperatingError, errorMessageOf, systemClock, repeat } from '@flotilla/base';
 import { type Manifest, readManifests } from '@flotilla/cluster/manifests';
 import type { LocalCluster } from '@flotilla/local-cluster';
 import type { ApplyOptions } from '../objects/apply.ts';
 
 type Tell = ApplyOptions['tell'];
-
-const retryMs = 2_000;
 
 export async function applyTo(
   { state }: Pick<LocalCluster, 'state'>,
@@ -48,11 +46,10 @@ export async function retryInitialObjects(
   file: string | null | undefined,
   { tell, signal }: { readonly tell: Tell; readonly signal: AbortSignal },
 ): Promise<void> {
-  while (!signal.aborted) {
+  const round = async () => {
     const problem = await createInitialObjects(cluster, file, tell).then(() => undefined, errorMessageOf);
-    if (signal.aborted) return;
-    cluster.onProblem('initial objects', problem);
-    if (problem === undefined) return;
-    await sleep(systemClock, retryMs, signal);
-  }
+    if (!signal.aborted) cluster.onProblem('initial objects', problem);
+    return problem === undefined ? ('stop' as const) : undefined;
+  };
+  await repeat(round, { clock: systemClock, signal, periodMs: 2_000 });
 }

@@ -11,7 +11,7 @@ import {
 import { ownCommand } from '../cluster-choice/hints.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 import { upDetached } from './detached.ts';
-import { lockForStart } from './turns.ts';
+import { lockForStart } from './concurrent-commands.ts';
 
 /**
  * Starts the shared cluster with the settings of its last start, unless it is running. If several commands call this at

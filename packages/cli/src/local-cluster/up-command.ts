@@ -19,7 +19,7 @@ import { upDetached } from './detached.ts';
 import { type StartFlags, type StartRequest, digestConfig, toStartRequest } from './request.ts';
 import { takeServiceFlags, upAsService } from './service.ts';
 import { type SettleFlags, refuseToStartEmpty, settleProject, settledBase } from './settle-project.ts';
-import { lockForStart } from './turns.ts';
+import { lockForStart } from './concurrent-commands.ts';
 import { resolveSharedName, withState } from '../cluster-choice/cluster-flags.ts';
 import { ownCommand, stateFlag } from '../cluster-choice/hints.ts';
 import { isShellDirectoryRemoved } from '../cluster-choice/project.ts';

@@ -3,15 +3,7 @@
  */
 import type { Event, Ingress, KubeObject, Service } from '@flotilla/api';
 import { ingressUrls, portUrl, serviceProblem, serviceUrls } from '@flotilla/api/urls';
-import {
-  OperatingError,
-  errorCodeOf,
-  dialTcp,
-  errorMessageOf,
-  sleep,
-  systemClock,
-  timeoutSignal,
-} from '@flotilla/base';
+import { OperatingError, errorCodeOf, dialTcp, errorMessageOf, systemClock, timeoutSignal, poll } from '@flotilla/base';
 import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
 import { ingressLine, serviceLine } from '../view/urls.ts';
 
@@ -97,15 +89,16 @@ async function withBalancerPorts(
  * @throws OperatingError `NOT_SERVED_HERE` with advice, if no URL is reachable
  * @throws OperatingError `INVALID_OPTIONS` if `target` is malformed
  */
-export async function formatServiceUrls(scope: Scope, target: string): Promise<string> {
+export function formatServiceUrls(scope: Scope, target: string): Promise<string> {
   const deadlineMs = systemClock.monotonicMs() + addressTimeoutMs;
-  for (;;) {
+  const look = async (): Promise<string | undefined> => {
     const found = await find(scope, target);
     if ('urls' in found) return found.urls.join('\n');
     if (found.isPending !== true || systemClock.monotonicMs() > deadlineMs)
       throw new OperatingError('NOT_SERVED_HERE', found.problem);
-    await sleep(systemClock, pollMs);
-  }
+    return undefined;
+  };
+  return poll(look, { clock: systemClock, interval: pollMs });
 }
 
 async function find(scope: Scope, target: string): Promise<Finding> {

@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { namespaces } from '@flotilla/api';
 import { type ApiClient, createRestClient, isAlreadyExists, isForbidden, loadKubeconfig } from '@flotilla/api-client';
 import { type RestConnection, openRestConnection, readText } from '@flotilla/api-client/rest';
-import { OperatingError, sleep, systemClock } from '@flotilla/base';
+import { OperatingError, systemClock, poll, repeat } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { enableCompose } from '@flotilla/compose';
 import { engineListener, swarmNamespace } from '@flotilla/compose/swarm';
@@ -90,15 +90,17 @@ export async function startEngine(engine: Engine): Promise<void> {
   const child = spawn(process.execPath, args, { detached: true, stdio: ['ignore', 'ignore', log] });
   closeSync(log);
   child.unref();
-  for (let hasEnded = false; !(await isServed(socket)); hasEnded = (child.exitCode ?? child.signalCode) !== null) {
+  const hasStarted = async (): Promise<boolean> => {
+    const hasEnded = (child.exitCode ?? child.signalCode) !== null;
+    if (await isServed(socket)) return true;
     if (hasEnded)
       throw new OperatingError(
         'SOCKET_UNUSABLE',
         `the server of ${socket} did not start: ${readFileSync(logFile, 'utf8').trim()}`,
       );
-    await sleep(systemClock, 50, signal);
-    signal.throwIfAborted();
-  }
+    return false;
+  };
+  await poll(hasStarted, { clock: systemClock, signal, interval: 50 });
 }
 
 export async function stopEngine({ socket }: Engine): Promise<void> {
@@ -137,9 +139,13 @@ export async function serveEngine(
     await readText(connection.server, await connection.send({ method: 'GET', path: '/version', signal }));
     return true;
   };
-  for (let missed = 0; missed < maxMissedChecks && !signal.aborted; await sleep(systemClock, checkIntervalMs, signal)) {
+  let missed = 0;
+  const check = async () => {
+    if (missed === maxMissedChecks) return 'stop' as const;
     missed = (await answers().catch(() => false)) ? 0 : missed + 1;
-  }
+    return undefined;
+  };
+  await repeat(check, { clock: systemClock, signal, periodMs: checkIntervalMs });
   server.close().closeAllConnections();
 }
 

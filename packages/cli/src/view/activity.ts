@@ -34,7 +34,7 @@ export class Activity {
   /**
    * Returns true if the view is due for a refresh. It then records the refresh as done, so the caller must perform it.
    */
-  takeTurn(): boolean {
+  claimRefresh(): boolean {
     const nowMs = this.#clock.monotonicMs();
     const isDue = nowMs - this.#changedMs < settledMs || nowMs - this.#lookedMs >= restMs;
     if (isDue) this.#lookedMs = nowMs;

@@ -2,7 +2,7 @@
  * Shows the live view of a cluster, which is redrawn in place on a terminal. If the output is not a terminal, it prints
  * a line for each change instead.
  */
-import { type Clock, sleep } from '@flotilla/base';
+import { type Clock, repeat } from '@flotilla/base';
 import type { AdminClients, RunningProcess } from '@flotilla/cluster';
 import { Activity } from './activity.ts';
 import { followObjects } from './followed-objects.ts';
@@ -31,13 +31,13 @@ export async function runLiveView({ admin, screen, frame, processes, clock, sign
   let lookedMs = clock.monotonicMs();
   let statesBefore = '';
   let scheduledPerSecond = 0;
-  while (!signal.aborted) {
+  const refresh = async (): Promise<void> => {
     const states = processes().map(({ pid, state }) => `${pid} ${state}`);
     if (states.join() !== statesBefore) activity.note();
     statesBefore = states.join();
-    if (activity.takeTurn()) {
+    if (activity.claimRefresh()) {
       const view = await observeCluster(admin, signal, { objects: objects.read, elections: elections.read });
-      if (signal.aborted) break;
+      if (signal.aborted) return;
       const changes = before ? renderChanges(before, view) : [];
       if (changes.length > 0) activity.note();
       const nowMs = clock.monotonicMs();
@@ -53,7 +53,7 @@ export async function runLiveView({ admin, screen, frame, processes, clock, sign
     const shown = { ...frame(), processes: processes(), scheduledPerSecond };
     // Draw even if the cluster was not polled in this round, because the terminal may have been resized.
     if (latest && screen.isTerminal) screen.draw((size) => renderSummary(latest, { ...shown, ...size }));
-    await sleep(clock, periodMs, signal);
-  }
+  };
+  await repeat(refresh, { clock, signal, periodMs });
   await Promise.all([objects.close(), elections.close()]);
 }

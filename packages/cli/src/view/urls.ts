@@ -5,7 +5,7 @@
 import { type Ingress, type KubeObject, type Service, ingresses, services } from '@flotilla/api';
 import { type ApiClient, type Informer, createInformer, keyOf } from '@flotilla/api-client';
 import { ingressUrls, serviceProblem, serviceUrls } from '@flotilla/api/urls';
-import { type Clock, type TaskGroup, isInRanges, sleep, stringifyExactJson } from '@flotilla/base';
+import { type Clock, type TaskGroup, isInRanges, stringifyExactJson, poll } from '@flotilla/base';
 
 export interface FollowUrlsOptions {
   readonly api: ApiClient;
@@ -55,15 +55,13 @@ export async function followUrls(
   const routes = createInformer(api, ingresses, { clock });
   const sources = [follow(routes, ingressLine), follow(balancers, serviceLine)];
 
-  const deadlineMs = clock.monotonicMs() + addressTimeoutMs;
   const isComplete = (): boolean =>
     routes.hasSynced() &&
     balancers.hasSynced() &&
     !balancers.list().some(waitsForAddress) &&
     ![...routes.list(), ...balancers.list()].some(isOutdated);
-  while (!isComplete() && clock.monotonicMs() < deadlineMs && !group.signal.aborted) {
-    await sleep(clock, pauseMs, group.signal);
-  }
+  const polling = { clock, interval: pauseMs, timeoutMs: addressTimeoutMs, wakeSignal: group.signal };
+  await poll(() => isComplete() || group.signal.aborted, polling);
   return () => sources.flatMap((lines) => lines());
 }
 

@@ -41,7 +41,7 @@ void t.test(
   async (t) => {
     let nowMs = 50_000;
     const activity = new Activity({ monotonicMs: () => nowMs } as never);
-    const isDueAfter = (ms: number): boolean => (nowMs += ms) > 0 && activity.takeTurn();
+    const isDueAfter = (ms: number): boolean => (nowMs += ms) > 0 && activity.claimRefresh();
     t.strictSame([9_999, 1, 9_998, 1, 1].map(isDueAfter), [true, false, false, true, false]);
     activity.note();
     t.strictSame([1, 1].map(isDueAfter), [true, true]);

@@ -15,7 +15,7 @@ import { chooseComposeCluster } from '../../cluster-choice/compose-cluster.ts';
 import { ownCommand } from '../../cluster-choice/hints.ts';
 import { namesSharedCluster } from '../../cluster-choice/project.ts';
 import { startSharedCluster } from '../../local-cluster/start-shared.ts';
-import { waitUntilStarted } from '../../local-cluster/turns.ts';
+import { waitUntilStarted } from '../../local-cluster/concurrent-commands.ts';
 import type { ProgramContext } from '../../terminal/context.ts';
 import { toReadOnlyClient } from '@flotilla/compose/commands/session/read-only-cluster';
 import { recordCluster, releaseCluster } from './cluster-records.ts';

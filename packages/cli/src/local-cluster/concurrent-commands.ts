@@ -1,6 +1,6 @@
 /** Makes a command wait for another one that is starting, stopping or destroying the same local cluster. */
 import { basename, dirname } from 'node:path';
-import { explainsItself, sleep, systemClock } from '@flotilla/base';
+import { explainsItself, systemClock, poll } from '@flotilla/base';
 import { type StateDirectory, readRunning } from '@flotilla/cluster';
 import { describeHolder, findLockHolders, findProjectClusters, lockCluster } from '@flotilla/local-cluster';
 import type { Command } from 'commander';
@@ -21,10 +21,7 @@ async function waitWhile(describe: () => string | undefined, { signal, waits }: 
   if (missing === undefined) return false;
   const hide = waits?.show(() => missing ?? '');
   try {
-    for (; missing !== undefined; missing = describe()) {
-      await sleep(systemClock, pollMs, signal);
-      signal.throwIfAborted();
-    }
+    await poll(() => (missing = describe()) === undefined, { clock: systemClock, signal, interval: pollMs });
     return true;
   } finally {
     hide?.();

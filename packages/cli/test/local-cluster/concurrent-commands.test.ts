@@ -12,7 +12,7 @@ import { emptyHome, home, write } from '../support/home.ts';
 
 const { createProgram } = await import('../../dist/program.js');
 const { digestConfig, toStartRequest } = await import('../../dist/local-cluster/request.js');
-const { lockForStart, waitUntilStarted } = await import('../../dist/local-cluster/turns.js');
+const { lockForStart, waitUntilStarted } = await import('../../dist/local-cluster/concurrent-commands.js');
 
 t.afterEach(emptyHome);
 
