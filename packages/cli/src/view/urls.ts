@@ -60,7 +60,7 @@ export async function followUrls(
     balancers.hasSynced() &&
     !balancers.list().some(waitsForAddress) &&
     ![...routes.list(), ...balancers.list()].some(isOutdated);
-  const polling = { clock, interval: pauseMs, timeoutMs: addressTimeoutMs, wakeSignal: group.signal };
+  const polling = { clock, interval: pauseMs, timeoutMs: addressTimeoutMs, wakeSignals: [group.signal] };
   await poll(() => isComplete() || group.signal.aborted, polling);
   return () => sources.flatMap((lines) => lines());
 }

@@ -131,7 +131,7 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
       }
     };
     const interval = { initialMs: 200, maxMs: 5_000 };
-    return poll(attempt, { clock, interval, randomness: context.randomness, wakeSignal: closing.signal });
+    return poll(attempt, { clock, interval, randomness: context.randomness, wakeSignals: [closing.signal] });
   }
 
   async function untilReady(): Promise<void> {

@@ -82,7 +82,7 @@ export async function lockCluster(
   // The delay is randomized so that two commands that have collided do not collide again.
   const interval = { initialMs: 1.5 * pollMs, maxMs: 1.5 * pollMs, jitter: 2 / 3 };
   try {
-    return await poll(tryLock, { clock, interval, wakeSignal: signal });
+    return await poll(tryLock, { clock, interval, wakeSignals: [signal] });
   } finally {
     hide?.();
   }

@@ -59,7 +59,7 @@ export function listMembers({ etcd, signal }: StoreAdmin): Promise<readonly Memb
  */
 export async function withMembersLock<T>(store: StoreAdmin, work: (locked: LockedStore) => Promise<T>): Promise<T> {
   const take = () => tryLock(store.etcd, { key: lockKey, ttlSeconds: lockTtlSeconds, signal: store.signal });
-  const lock = await poll(take, { clock: store.clock, interval: lockPollMs, wakeSignal: store.signal });
+  const lock = await poll(take, { clock: store.clock, interval: lockPollMs, wakeSignals: [store.signal] });
   const { lost, isHeld, release } = lock;
   const checkLock = async (): Promise<void> => {
     if (!(await isHeld())) throw lockLostError();

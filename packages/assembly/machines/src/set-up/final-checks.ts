@@ -77,7 +77,7 @@ export async function checkWholeCluster(context: MachineContext): Promise<readon
     const isLast = signal.aborted || ++rounds === settling.rounds || clock.monotonicMs() > endMs;
     return isLast || !findings.some(mayPass) ? [...ofTrial, ...findings] : undefined;
   };
-  return poll(ask, { clock, interval: settling.pauseMs, wakeSignal: signal });
+  return poll(ask, { clock, interval: settling.pauseMs, wakeSignals: [signal] });
 }
 
 async function tryPod({ runtime, nodeName }: MachineRecord, signal: AbortSignal): Promise<readonly Finding[]> {

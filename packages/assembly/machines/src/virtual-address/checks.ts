@@ -75,7 +75,7 @@ export async function virtualAddressProblems(
     return false;
   };
   try {
-    await poll(probe, { clock, interval: holderTimings.probeEveryMs, wakeSignal: signal });
+    await poll(probe, { clock, interval: holderTimings.probeEveryMs, wakeSignals: [signal] });
   } finally {
     await link.close();
   }
