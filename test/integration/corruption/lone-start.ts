@@ -48,7 +48,7 @@ export async function startAlone(plan: MemberPlan, directory: string): Promise<L
     files: createSystemFiles(),
     metrics: createStoreMetrics(),
     clientBudget: new ClientBudget({ maxBytes: 32 * 1024 * 1024, clock: createManualClock() }),
-    endOfTurn: (callback) => void setImmediate(callback),
+    endOfIteration: (callback) => void setImmediate(callback),
     soon: (callback) => void setImmediate(callback),
     createRaft(options) {
       found = options;

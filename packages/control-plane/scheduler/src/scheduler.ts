@@ -46,9 +46,9 @@ export interface SchedulerOptions {
 }
 
 /** The maximum number of scheduling cycles that run before the loop yields to the event loop. */
-const cyclesPerTurn = 32;
+const cyclesPerSlice = 32;
 /**
- * The time after which the loop yields to the event loop even if it ran fewer than `cyclesPerTurn` cycles. Preemption
+ * The time after which the loop yields to the event loop even if it ran fewer than `cyclesPerSlice` cycles. Preemption
  * can be slow, and the leader election lease must still be renewed.
  */
 const turnMaxMs = 10;
@@ -177,7 +177,7 @@ class Term {
     const { clock } = this.#options;
     if (this.#writes >= writesMax) return false;
     const endMs = clock.monotonicMs() + turnMaxMs;
-    for (let cycles = 0; cycles < cyclesPerTurn && clock.monotonicMs() < endMs; cycles++) {
+    for (let cycles = 0; cycles < cyclesPerSlice && clock.monotonicMs() < endMs; cycles++) {
       const queued = this.#queue.pop();
       if (!queued) return false;
       this.#scheduleOne(queued);

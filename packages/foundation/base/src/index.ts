@@ -20,7 +20,7 @@ export {
   within,
 } from './async/retry.ts';
 export { type Pacer, createPacer, deferToEventLoop, yieldToEventLoop } from './async/pacer.ts';
-export { atTurnEnd, behindPromises, withoutBatching } from './async/turn-end.ts';
+export { atIterationEnd, behindPromises, withoutBatching } from './async/iteration-end.ts';
 export { answerProgressProbes, hungAfterMs, watchProgress } from './async/progress-watchdog.ts';
 export { linkSignals, withAnySignal } from './async/any-signal.ts';
 export { unlessAborted } from './async/unless-aborted.ts';

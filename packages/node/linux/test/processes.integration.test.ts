@@ -294,7 +294,7 @@ t.test(
     const exited = once(child, 'exit');
     signalGroup({ ...leader, startTime: '1' }, 'SIGKILL');
     signalGroup(leader, 'SIGTERM');
-    // Busy-wait without yielding. In a later turn of the event loop Node.js closes the stdin of the process group's
+    // Busy-wait without yielding. In a later iteration of the event loop Node.js closes the stdin of the process group's
     // leader, which would end its child `member` even without the signal.
     while (isRunning(member));
     t.strictSame(await exited, [null, 'SIGTERM']);

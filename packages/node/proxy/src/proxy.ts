@@ -15,7 +15,7 @@ import {
   type Running,
   type Suspects,
   OperatingError,
-  atTurnEnd,
+  atIterationEnd,
   createTaskGroup,
   errorMessageOf,
   markHandled,
@@ -261,7 +261,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
   const schedule = (): void => {
     if (scheduled || !all.every((informer) => informer.hasSynced())) return;
     scheduled = true;
-    atTurnEnd(() => void converge());
+    atIterationEnd(() => void converge());
   };
   for (const informer of all) {
     informer.onChange({ added: schedule, updated: schedule, deleted: schedule });

@@ -1,7 +1,7 @@
 /**
  * Computes a hash of the applied state that is equal on any two members that have applied the same entries, even if one
  * has got further in a compaction. History pages are hashed one at a time, so the caller controls how much work it does
- * per event loop turn.
+ * per event loop iteration.
  */
 import { crc32 } from 'node:zlib';
 import { assert } from '@flotilla/base';

@@ -21,7 +21,7 @@ function machine(seed: number) {
   const chance = new Chance(seededRandomness(seed));
   const drive = new Drive({ scheduler, chance: chance.fork(), speed: { writeMs: 1, syncMs: 5 } });
   const volume = new Volume();
-  const start = (): Process => new Process({ name: 'm1', scheduler, pace: 1, turnMs: 0 });
+  const start = (): Process => new Process({ name: 'm1', scheduler, pace: 1, iterationMs: 0 });
   return { scheduler, chance, drive, volume, start };
 }
 

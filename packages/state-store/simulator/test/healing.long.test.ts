@@ -32,7 +32,7 @@ t.test(
       chance: new Chance(seededRandomness(1)),
       speed: { writeMs: 1, syncMs: 500 },
     });
-    const process = new Process({ name: 'm1', scheduler, pace: 1, turnMs: 0 });
+    const process = new Process({ name: 'm1', scheduler, pace: 1, iterationMs: 0 });
     const sync = async (): Promise<{ readonly tookMs: number; readonly saidMs: number }> => {
       const beganMs = scheduler.nowMs;
       let isDone = false;

@@ -52,7 +52,7 @@ function createMachine(seed: number, snapshot: Uint8Array) {
   };
   /** Runs a process for at most `steps` events. Returns its result, its error's code, or "killed". */
   const run = async (steps: number, work: (environment: ReturnType<typeof createEnvironment>) => Promise<string>) => {
-    const process = new Process({ name: 'm1', scheduler, pace: 1, turnMs: 0 });
+    const process = new Process({ name: 'm1', scheduler, pace: 1, iterationMs: 0 });
     const last = scheduler.happened + steps;
     let outcome = 'killed';
     work(createEnvironment(process)).then(

@@ -13,7 +13,10 @@ function pair(options: { readonly manner: 'streams' | 'parcels'; readonly loss?:
     doubleShare: options.doubles ?? 0,
   };
   const network = new Network({ scheduler, chance: new Chance(seededRandomness(1)), marks, plan });
-  const [a, b] = ['a', 'b'].map((name) => new Process({ name, scheduler, pace: 1, turnMs: 0 })) as [Process, Process];
+  const [a, b] = ['a', 'b'].map((name) => new Process({ name, scheduler, pace: 1, iterationMs: 0 })) as [
+    Process,
+    Process,
+  ];
   const connection = new Connection(network, [a, b], ['a', 'b']);
   const run = (forMs: number): Promise<void> => scheduler.run({ limitMs: scheduler.nowMs + forMs, done: () => false });
   return { network, connection, marks, run, a, b };

@@ -19,7 +19,7 @@ export { startAutoCompaction } from './driver/auto-compaction.ts';
 export { Campaigning } from './driver/campaigning.ts';
 export { CommitNotifier } from './driver/commit-notifier.ts';
 export { startTicking } from './driver/ticking.ts';
-export { Turns } from './driver/turns.ts';
+export { Passes } from './driver/passes.ts';
 export { Departure, type DepartureOptions } from './driver/departure.ts';
 export { ReconfigurationRules, type ReconfigurationRulesOptions } from './driver/reconfiguration-rules.ts';
 export { PeerList, type PeerListOptions } from './driver/peer-list.ts';

@@ -9,7 +9,7 @@ import { createHash } from 'node:crypto';
 import {
   type Logger,
   assert,
-  atTurnEnd,
+  atIterationEnd,
   decodeUtf8,
   endAfter,
   endAll,
@@ -170,7 +170,7 @@ export async function openSurvivor(given: StoreSettings, logger: Logger) {
     files: systemFiles,
     clock: systemClock,
     randomness: systemRandomness,
-    endOfTurn: atTurnEnd,
+    endOfIteration: atIterationEnd,
     metrics: createStoreMetrics(),
     clientBudget: createClientBudget(settings, systemClock),
     logger,

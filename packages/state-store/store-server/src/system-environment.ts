@@ -9,7 +9,7 @@ import {
   type Clock,
   type Logger,
   type Randomness,
-  atTurnEnd,
+  atIterationEnd,
   silentLogger,
   systemClock,
   systemRandomness,
@@ -76,7 +76,7 @@ export function createSystemEnvironment(
     clientBudget,
     onFailure,
     diskSpace: createDiskSpaceCheck(settings.dataDir),
-    endOfTurn: atTurnEnd,
+    endOfIteration: atIterationEnd,
     soon: withoutBatching,
     startTransport(receiver: PeerReceiver) {
       const received = talliesOf((peer) => metrics.peerReceivedBytes.with(peer));

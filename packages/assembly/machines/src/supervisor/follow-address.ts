@@ -138,7 +138,10 @@ export function createAddressFollower(context: MachineContext): AddressFollower 
         return requireRecord(state);
       };
       const options = { clock, signal: context.signal, periodMs: checkEveryMs };
-      await repeat(async () => ((found = await settle()) ? 'stop' : undefined), options);
+      await repeat(async () => {
+        found = await settle();
+        return found && 'stop';
+      }, options);
       return found;
     },
     async untilChanged(record, signal) {

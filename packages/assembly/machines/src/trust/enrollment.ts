@@ -12,15 +12,7 @@ import {
   unlessNotFound,
   waitForControllers,
 } from '@flotilla/api-client';
-import {
-  OperatingError,
-  errorCodeOf,
-  errorMessageOf,
-  systemClock,
-  timeoutSignal,
-  shellWord,
-  retry,
-} from '@flotilla/base';
+import { OperatingError, errorCodeOf, systemClock, timeoutSignal, shellWord, retry } from '@flotilla/base';
 import { makeKey } from '@flotilla/base/certificate-signing-request';
 import { type StateDirectory, type WaitMonitor, writeKeyFile } from '@flotilla/cluster';
 import { revokeNode } from '@flotilla/cluster/node-lifecycle';
@@ -132,9 +124,7 @@ function keyIn(pem: string): string | undefined {
 
 function explained(error: unknown, { nodeName, credential }: Enrollment): unknown {
   if (isReason(error, 'Unauthorized') && 'token' in credential) return tokenRejected();
-  // oxlint-disable-next-line mechanisms/no-error-text -- NodeNameTaken is the reason in the request's Denied condition
-  if (errorCodeOf(error) === 'CERTIFICATE_DENIED' && errorMessageOf(error).includes('NodeNameTaken'))
-    return nameTaken(nodeName);
+  if (error instanceof OperatingError && errorCodeOf(error.cause) === 'NodeNameTaken') return nameTaken(nodeName);
   return error;
 }
 

@@ -3,7 +3,7 @@
  * flight, are sent in one call. A busy server therefore receives fewer, larger calls. Each write has its own result, as
  * if it had been sent alone.
  */
-import { atTurnEnd } from '@flotilla/base';
+import { atIterationEnd } from '@flotilla/base';
 import { type Transport, type Write, writeAlone } from './transport.ts';
 
 /**
@@ -62,7 +62,7 @@ export function withBatchedWrites(transport: Transport): Transport {
   const plan = (lane: Lane): void => {
     if (lane.isPlanned || lane.waiting.length === 0) return;
     lane.isPlanned = true;
-    atTurnEnd(() => {
+    atIterationEnd(() => {
       lane.isPlanned = false;
       while (lane.calls < callsMax && lane.waiting.length > 0) void carry(lane, takeBatch(lane));
     });

@@ -12,7 +12,7 @@
  * So no priority starves, and a small request waits no longer behind a hundred jobs than behind one. All API servers in
  * a process share the scheduler, because it schedules their common event loop. It uses the real clock for that reason.
  */
-import { atTurnEnd, behindPromises } from '@flotilla/base';
+import { atIterationEnd, behindPromises } from '@flotilla/base';
 
 /** The size of the objects that one step converts or encodes. A larger object is a step of its own. */
 export const stepBytes = 128 * 1024;
@@ -39,7 +39,7 @@ let scheduled: Slice[] = [];
 
 /** Runs a slice at the end of this event loop iteration, or of the next one if the slices of this one have begun. */
 export function scheduleSlice(priority: keyof typeof priorities, run: () => void): void {
-  if (scheduled.push({ priority: priorities[priority], run }) === 1) atTurnEnd(endIteration);
+  if (scheduled.push({ priority: priorities[priority], run }) === 1) atIterationEnd(endIteration);
 }
 
 function endIteration(): void {

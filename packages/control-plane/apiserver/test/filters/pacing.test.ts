@@ -1,6 +1,6 @@
 /**
  * Tests the order in which the pacer starts TLS handshakes and requests from nodes. In-memory streams replace sockets
- * so that all connections arrive in the same event loop turn.
+ * so that all connections arrive in the same event loop iteration.
  */
 import { createServer } from 'node:net';
 import { PassThrough } from 'node:stream';

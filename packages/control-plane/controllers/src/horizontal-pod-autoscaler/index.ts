@@ -29,7 +29,7 @@ import { createMetricsReader } from './metrics.ts';
 import { type Memory, type Round, ableToScale, reportAutoscalerStatus, recordWarning } from './round.ts';
 import { type Scaling, extendScalingHistory } from './scaling-rules.ts';
 import { collectProposals, selectorProblem } from './selection.ts';
-import { createTurns } from './turns.ts';
+import { createSlots } from './slots.ts';
 
 const periodMs = 15_000;
 /** The time that the cache gets to show the condition `ScaledToZero`, before the target is scaled to zero. */
@@ -40,7 +40,7 @@ export const horizontalPodAutoscalerController: ControllerDefinition = {
   name: 'horizontal-pod-autoscaler-controller',
   eventSource: 'horizontal-pod-autoscaler',
   serviceAccount: 'horizontal-pod-autoscaler',
-  // The number of workers is unlimited because `createTurns` below limits how many autoscalers are checked
+  // The number of workers is unlimited because `createSlots` below limits how many autoscalers are checked
   // concurrently.
   workers: Infinity,
   reads: [horizontalPodAutoscalers, pods],
@@ -48,7 +48,7 @@ export const horizontalPodAutoscalerController: ControllerDefinition = {
   register(context) {
     const { caches, client, enqueueOn, everyResource } = context;
     const memories = new Map<string, Memory>();
-    const inTurn = createTurns(concurrentChecks);
+    const inSlot = createSlots(concurrentChecks);
     const pluralOf = (object: autoscalingV2.CrossVersionObjectReference): string => {
       const found = resourceOfKind(everyResource, object);
       if (!found) throw new Error(noMatch(object));
@@ -62,7 +62,7 @@ export const horizontalPodAutoscalerController: ControllerDefinition = {
 
     return async (key, signal) => {
       if (!caches.of(horizontalPodAutoscalers).get(key)) return void memories.delete(key);
-      await inTurn(async (giveWay) => {
+      await inSlot(async (giveWay) => {
         const autoscaler = caches.of(horizontalPodAutoscalers).get(key);
         if (!autoscaler || signal.aborted) return;
         await look({ context, memories, reader: createMetricsReader(client, pluralOf), autoscaler, giveWay, signal });

@@ -9,7 +9,7 @@ import type { Condition } from './decision.ts';
 import type { MetricsReader } from './metrics.ts';
 import type { Proposal } from './proposals.ts';
 import type { ScalingHistory } from './scaling-rules.ts';
-import type { GiveWay } from './turns.ts';
+import type { GiveWay } from './slots.ts';
 
 type Autoscaler = autoscalingV2.HorizontalPodAutoscaler;
 

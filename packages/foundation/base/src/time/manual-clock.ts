@@ -1,5 +1,4 @@
 /** A fake clock for tests and simulations. */
-import { yieldToEventLoop } from '../async/pacer.ts';
 import type { Clock } from './clock.ts';
 
 export interface ManualClock extends Clock {
@@ -18,7 +17,8 @@ interface Due {
 }
 
 async function someIterations(): Promise<void> {
-  for (let iteration = 0; iteration < 5; iteration++) await yieldToEventLoop();
+  // oxlint-disable-next-line mechanisms/no-bare-yield -- the clock is below the code that yields
+  for (let iteration = 0; iteration < 5; iteration++) await new Promise((resolve) => void setImmediate(resolve));
 }
 
 /**

@@ -8,7 +8,7 @@
  * (see `limits.ts`).
  */
 import type { Duplex } from 'node:stream';
-import { InFlightMap, atTurnEnd, deferToEventLoop } from '@flotilla/base';
+import { InFlightMap, atIterationEnd, deferToEventLoop } from '@flotilla/base';
 import {
   answerPing,
   obeySettings,
@@ -112,7 +112,7 @@ export class ClientConnection implements FrameTaker, StreamOwner {
       slabs: new SlabPool(),
       // Flush at the end of the event loop iteration, so that requests are sent together. The server then reads them in
       // one iteration, and the store can commit them in one batch of its log.
-      flusher: new Flusher(atTurnEnd),
+      flusher: new Flusher(atIterationEnd),
       // The client keeps reading when its writes are congested. If both ends stopped reading, they would deadlock.
       onCongested: () => undefined,
       onDrained: () => {

@@ -1,9 +1,9 @@
 /**
- * Writes the frames of a SPDY session to its connection, in order and with backpressure. The small data frames of one turn of the event
+ * Writes the frames of a SPDY session to its connection, in order and with backpressure. The small data frames of one iteration of the event
  * loop are written together, because each write costs a TLS record and a system call here and at every later hop.
  */
 import type { Writable } from 'node:stream';
-import { atTurnEnd, countSpentBytes } from '@flotilla/base';
+import { atIterationEnd, countSpentBytes } from '@flotilla/base';
 
 /**
  * Frames are normally batched until the end of the event loop iteration. They are written earlier once they add up to
@@ -18,7 +18,7 @@ const batchMaxBytes = 64 * 1024;
 export interface FrameWriter {
   /** Writes a frame now, after all earlier ones. */
   send(frame: Buffer): Promise<void>;
-  /** Writes a frame by the end of this turn of the event loop. */
+  /** Writes a frame by the end of this iteration of the event loop. */
   sendSoon(frame: Buffer): Promise<void>;
   /** Immediately writes the frames that `sendSoon` has queued. */
   flush(): void;
@@ -44,7 +44,7 @@ export function createFrameWriter(connection: Writable): FrameWriter {
     batch.push(frame);
     batchBytes += frame.length;
     if (batchBytes >= flushAtBytes) flush();
-    else if (batch.length === 1) atTurnEnd(flush);
+    else if (batch.length === 1) atIterationEnd(flush);
     if (connection.writableNeedDrain) await new Promise<void>((resolve) => void drainWaiters.push(resolve));
   };
   return { send: (frame) => add(frame, 0), sendSoon: (frame) => add(frame, batchMaxBytes), flush };

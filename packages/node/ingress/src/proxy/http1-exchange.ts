@@ -7,7 +7,7 @@
 import { type ServerResponse, validateHeaderName, validateHeaderValue } from 'node:http';
 import type { Socket } from 'node:net';
 import { Writable } from 'node:stream';
-import { OperatingError, atTurnEnd, errorMessageOf } from '@flotilla/base';
+import { OperatingError, atIterationEnd, errorMessageOf } from '@flotilla/base';
 import { responseHeaders } from './headers.ts';
 import {
   type Forwarded,
@@ -76,7 +76,7 @@ export class Http1Exchange implements ConnectionUser {
     connection.user = this;
     connection.socket.cork();
     connection.socket.write(head.text, 'latin1');
-    atTurnEnd(() => connection.socket.uncork());
+    atIterationEnd(() => connection.socket.uncork());
     if (!hasBody(request)) return;
     const onTooLarge = (): void => this.#fail('too-large', 'the body is too large');
     this.#upload = createUpload(connection.socket, head);
@@ -112,7 +112,7 @@ export class Http1Exchange implements ConnectionUser {
       this.#settle({ type: 'answered' });
       response.writeHead(head.status, responseHeaders(head.status, head.headers));
       // Most responses arrive in one read, and go to the client in one write.
-      if (isComplete && !trailers) return this.#finish(() => atTurnEnd(() => response.end(body)));
+      if (isComplete && !trailers) return this.#finish(() => atIterationEnd(() => response.end(body)));
       // Node holds headers back until the first write, but an event stream may stay silent for long.
       if (body.length === 0) sendHeaders(response);
     }

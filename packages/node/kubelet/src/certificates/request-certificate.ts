@@ -16,7 +16,8 @@ interface Wanted extends Pick<NodeCertificate, 'hosts' | 'signerName' | 'subject
 /**
  * Creates a CertificateSigningRequest, and returns the issued certificate with its key.
  * @throws ApiError if the API server rejects the request
- * @throws OperatingError `CERTIFICATE_DENIED`, `CERTIFICATE_REQUEST_GONE`, `ABORTED`
+ * @throws OperatingError `CERTIFICATE_DENIED`, whose cause has the condition's reason as its code,
+ *   `CERTIFICATE_REQUEST_GONE`, `ABORTED`
  */
 export async function requestCertificate(client: ApiClient, wanted: Wanted, signal: AbortSignal): Promise<KeyPair> {
   const { signerName, usages, subject, hosts } = wanted;
@@ -42,12 +43,16 @@ async function issued(client: ApiClient, name: string, signal: AbortSignal): Pro
   let abort = (): void => undefined;
   try {
     return await new Promise((resolve, reject) => {
-      const fail = (code: string, message: string): void => reject(new OperatingError(code, message));
+      const fail = (code: string, message: string, options?: ErrorOptions): void =>
+        reject(new OperatingError(code, message, options));
       const inspect = ({ status }: CertificateSigningRequest): void => {
         const refused = status?.conditions?.find(({ type }) => type === 'Denied' || type === 'Failed');
         const why = refused && [refused.reason, refused.message].filter(Boolean).join(': ');
         if (status?.certificate) resolve(status.certificate);
-        else if (refused) fail('CERTIFICATE_DENIED', `the request ${name} is ${refused.type.toLowerCase()} (${why})`);
+        else if (refused)
+          fail('CERTIFICATE_DENIED', `the request ${name} is ${refused.type.toLowerCase()} (${why})`, {
+            cause: { code: refused.reason },
+          });
       };
       abort = () => fail('ABORTED', `the request ${name} was aborted`);
       signal.addEventListener('abort', abort, { once: true });

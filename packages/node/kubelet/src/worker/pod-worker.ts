@@ -14,7 +14,7 @@ import {
   type Clock,
   type Logger,
   Wakeup,
-  atTurnEnd,
+  atIterationEnd,
   createBackoff,
   errorMessageOf,
   repeat,
@@ -225,7 +225,7 @@ export class PodWorker {
         }
         await sleep(clock, delayMs, signal, woken);
         // Yield to the event loop, so that a busy pod does not block the workers of other pods.
-        await new Promise<void>(atTurnEnd);
+        await new Promise<void>(atIterationEnd);
       }
     } finally {
       this.#resolveTerminated();

@@ -12,7 +12,7 @@ import { openMemoryRuntime, type MemoryRuntime } from '../support/memory-runtime
 
 const podCount = sized({ small: 20, full: 100 });
 const hourSeconds = 3600;
-/** The kubelet counts as idle after this many turns of the event loop without a runtime call or an API write. */
+/** The kubelet counts as idle after this many iterations of the event loop without a runtime call or an API write. */
 const quietTurns = 25;
 
 async function untilQuiet(runtime: MemoryRuntime, revision: () => number): Promise<void> {

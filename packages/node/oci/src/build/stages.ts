@@ -2,7 +2,7 @@
  * Executes the stages of a Dockerfile. A stage is built only when the target or another stage needs it, so unused
  * stages are skipped.
  */
-import { OperatingError, assert, atTurnEnd, errorMessageOf } from '@flotilla/base';
+import { OperatingError, assert, atIterationEnd, errorMessageOf } from '@flotilla/base';
 import { formatPlatform } from '../format/manifest.ts';
 import { type Dockerfile, type Instruction, type StageSource, failureAt } from './dockerfile/parser.ts';
 import { expandWord, instructionError } from './dockerfile/words.ts';
@@ -147,7 +147,7 @@ async function findOrMake(
  * variables are synchronous, so a signal handler could not run without this pause.
  */
 async function checkpoint(signal: AbortSignal): Promise<void> {
-  await new Promise<void>(atTurnEnd);
+  await new Promise<void>(atIterationEnd);
   signal.throwIfAborted();
 }
 

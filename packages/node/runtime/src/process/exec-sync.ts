@@ -3,7 +3,7 @@
  * collects its output.
  */
 import type { Readable } from 'node:stream';
-import { type Clock, OperatingError, atTurnEnd, within } from '@flotilla/base';
+import { type Clock, OperatingError, atIterationEnd, within } from '@flotilla/base';
 import type { ExecSyncResponse } from '@flotilla/cri';
 import { listDescendants, sendSignal } from '@flotilla/linux';
 import type { PipedCommand } from '../stdio/piped-command.ts';
@@ -57,7 +57,7 @@ export async function execSync(
       command.drained.then(() => true),
       { clock, timeoutMs: drainMs },
     );
-    if (!isDrained) await new Promise<void>(atTurnEnd);
+    if (!isDrained) await new Promise<void>(atIterationEnd);
     if (failure) throw failure;
     // The sandbox's launcher (`init-process.pl`) looks the program up only inside the container.
     const denied = `exec: "${cmd[0]}": permission denied`;

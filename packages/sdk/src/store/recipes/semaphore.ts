@@ -28,19 +28,19 @@ export function createSemaphore(connection: Connection, name: string, permits: n
     for await (const _ of followChanges(connection, { prefix, signal, noPut: true })) if (await hasRoom()) return;
   }
 
-  async function takePermit(turn: LeasedFence): Promise<LeasedFence> {
-    const { signal, leaseId } = turn.session;
+  async function takePermit(place: LeasedFence): Promise<LeasedFence> {
+    const { signal, leaseId } = place.session;
     await waitForRoom(signal);
     const key = prefix + leaseId;
     const read = { type: 'range', key } as const;
-    const put = { type: 'put', key, lease: leaseOf(turn.session) } as const;
-    const leave = { type: 'deleteRange', key: turn.key } as const;
-    const request = { compare: [stillExists(turn)], success: [put, leave, read], failure: [read] };
+    const put = { type: 'put', key, lease: leaseOf(place.session) } as const;
+    const leave = { type: 'deleteRange', key: place.key } as const;
+    const request = { compare: [stillExists(place)], success: [put, leave, read], failure: [read] };
     const send = () => kv.txn(request, { signal, isRepeatable: true });
     const found = (await throughOutages(connection, signal, send)).responses.at(-1);
     assert(found?.type === 'range', 'both branches end with the read');
-    if (!found.kvs[0]) turn.end('its key is gone');
-    return { ...turn, key, createRevision: found.kvs[0]?.createRevision ?? 0 };
+    if (!found.kvs[0]) place.end('its key is gone');
+    return { ...place, key, createRevision: found.kvs[0]?.createRevision ?? 0 };
   }
 
   async function acquirePermit(options?: SessionOptions): Promise<Lock> {

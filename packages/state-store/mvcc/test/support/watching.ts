@@ -73,7 +73,7 @@ function openTestStream(hub: WatchHub, maxFragmentBytes: number): TestStream {
   const stream = hub.openStream({ header, maxFragmentBytes, sink });
   const next = async (): Promise<WatchResponse | undefined> => {
     const response = sink.take();
-    // Wait for one turn of the event loop, so that the stream can write its next queued response to the sink.
+    // Wait for one iteration of the event loop, so that the stream can write its next queued response to the sink.
     await new Promise((resolve) => setImmediate(resolve));
     return response && decoded(response);
   };

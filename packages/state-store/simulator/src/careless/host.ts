@@ -141,7 +141,7 @@ export class Host {
       name: this.name,
       scheduler: this.#simulation.scheduler,
       pace: 1,
-      turnMs: 0.05,
+      iterationMs: 0.05,
     }));
   }
 
@@ -166,8 +166,8 @@ export class Host {
       ...disk,
       metrics,
       onFailure,
-      endOfTurn: process.endOfTurn,
-      soon: process.endOfTurn,
+      endOfIteration: process.endOfIteration,
+      soon: process.endOfIteration,
       clientBudget: new ClientBudget({ maxBytes: 32 * 1024 * 1024, clock: process.clock }),
       startTransport: (receiver) => this.#listen({ process, receiver, id: self.id, clusterId }, participant),
       createRaft(options) {

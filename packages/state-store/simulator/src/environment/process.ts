@@ -14,7 +14,7 @@ export class Process {
   /** The speed of the process's clock, in milliseconds per millisecond of simulated time. */
   readonly #pace: number;
   readonly #bornMs: number;
-  readonly #turnMs: number;
+  readonly #iterationMs: number;
   readonly #onDeath = new Set<() => void>();
   #isAlive = true;
   #isPaused = false;
@@ -27,14 +27,14 @@ export class Process {
     readonly name: string;
     readonly scheduler: Scheduler;
     readonly pace: number;
-    /** The duration of one turn of the process's event loop, in milliseconds. */
-    readonly turnMs: number;
+    /** The duration of one iteration of the process's event loop, in milliseconds. */
+    readonly iterationMs: number;
   }) {
     this.name = options.name;
     this.#scheduler = options.scheduler;
     this.#pace = options.pace;
     this.#bornMs = options.scheduler.nowMs;
-    this.#turnMs = options.turnMs;
+    this.#iterationMs = options.iterationMs;
   }
 
   get isAlive(): boolean {
@@ -64,7 +64,7 @@ export class Process {
     },
   };
 
-  readonly endOfTurn = (callback: () => void): void => void this.after(this.#turnMs, callback);
+  readonly endOfIteration = (callback: () => void): void => void this.after(this.#iterationMs, callback);
 
   /**
    * Calls `callback` after `delayMs` of simulated time. The call is deferred while the process is paused, and dropped
@@ -109,7 +109,7 @@ export class Process {
   }
 
   /**
-   * Resumes a paused process. The events that arrived during the pause are handled in order, each in a separate turn.
+   * Resumes a paused process. The events that arrived during the pause are handled in order, each in a separate iteration.
    */
   resume(): void {
     this.#isPaused = false;

@@ -175,11 +175,11 @@ export class Machine {
   }
 
   start(): void {
-    const { scheduler, turnMs, drift, ports } = this.#runContext;
+    const { scheduler, iterationMs, drift, ports } = this.#runContext;
     if (this.#run || this.hasLostDisk || this.isHeld || scheduler.nowMs < this.#notBeforeMs) return;
     ports.dark.delete(this.name);
     const pace = 1 + drift * this.#chance.between(-1, 1);
-    const process = new Process({ name: this.name, scheduler, pace, turnMs });
+    const process = new Process({ name: this.name, scheduler, pace, iterationMs });
     const run: MemberRun = {
       process,
       number: ++this.#runs,

@@ -22,7 +22,7 @@ export interface RunContext {
   readonly durable: DurableLogs;
   readonly ports: PeerPorts;
   readonly metrics: StoreMetrics;
-  readonly turnMs: number;
+  readonly iterationMs: number;
   readonly drift: number;
   readonly segmentBytes: number;
   readonly writesOnTheSpot: boolean;

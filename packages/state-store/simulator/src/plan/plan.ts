@@ -47,8 +47,8 @@ export interface Plan {
   readonly network: NetworkPlan;
   /** The speed of each member's drive. */
   readonly driveSpeeds: readonly DriveSpeed[];
-  /** The duration of one turn of a member's event loop, in milliseconds. */
-  readonly turnMs: number;
+  /** The duration of one iteration of a member's event loop, in milliseconds. */
+  readonly iterationMs: number;
   /** Maximum clock drift of a member, as a fraction of simulated time. */
   readonly drift: number;
   readonly segmentBytes: number;
@@ -188,7 +188,7 @@ function drawEvenPlan(seed: number, chance: Chance, membership: MembershipPlan |
       doubleShare: chance.happens(0.5) ? chance.magnitude(0.001, 0.1) : 0,
     },
     driveSpeeds: Array.from({ length: size }, () => driveSpeed),
-    turnMs: chance.magnitude(0.01, 0.3),
+    iterationMs: chance.magnitude(0.01, 0.3),
     drift: chance.happens(0.5) ? chance.magnitude(0.0001, 0.02) : 0,
     segmentBytes: Math.floor(chance.magnitude(4096, 1024 * 1024)),
     raftLimits: chance.happens(0.5) ? drawRaftLimits(chance) : {},

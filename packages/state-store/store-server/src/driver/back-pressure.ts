@@ -11,7 +11,7 @@ import type { AppendMessage, Message, ProposeMessage } from '@flotilla/raft';
 import { entryMemoryBytes } from './compaction.ts';
 
 const slowBytesPerSecond = 2 * 1024 * 1024;
-/** During a backlog, a turn admits this much from peers and as much from clients, so that neither starves the other. */
+/** During a backlog, a pass admits this much from peers and as much from clients, so that neither starves the other. */
 const portionBytes = 64 * 1024;
 /** Messages are dropped while this much is held. */
 const maxHeldBytes = 64 * 1024 * 1024;
@@ -50,12 +50,12 @@ export class BackPressure {
     this.#options = options;
   }
 
-  /** The bytes that the member's own clients may propose in this turn. The last proposal may exceed them. */
+  /** The bytes that the member's own clients may propose in this pass. The last proposal may exceed them. */
   get allowanceBytes(): number {
     return this.#allowanceBytes;
   }
 
-  /** Begins a turn. Takes the messages that have arrived, and returns those that Raft gets now. */
+  /** Begins a pass. Takes the messages that have arrived, and returns those that Raft gets now. */
   admit(arrived: readonly Message[]): readonly Message[] {
     this.#allowanceBytes = this.#decideAllowance();
     if (this.#allowanceBytes === Infinity && this.#held.length === 0) return arrived;
@@ -67,7 +67,7 @@ export class BackPressure {
     return [...this.#release(), ...others];
   }
 
-  /** Records bytes that were admitted in this turn. During a backlog, they postpone the next portion. */
+  /** Records bytes that were admitted in this pass. During a backlog, they postpone the next portion. */
   spend(bytes: number): void {
     if (this.#allowanceBytes === Infinity || bytes === 0) return;
     const fromMs = Math.max(this.#nextPortionMs, this.#options.clock.monotonicMs());

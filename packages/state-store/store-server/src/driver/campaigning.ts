@@ -18,7 +18,7 @@ import type { Clock, Randomness, Timer } from '@flotilla/base';
 import { type NodeId, type Raft, isVoter, noNode, voteResult } from '@flotilla/raft';
 
 const minDelayMs = 5;
-const turnMs = 15;
+const staggerMs = 15;
 /** Maximum random delay, in milliseconds, added to the wait before a member's first campaign. */
 const jitterMs = 3;
 /**
@@ -169,7 +169,7 @@ export class Campaigning {
     if (this.#attempts > 0) return random * Math.min(maxSpreadMs, firstSpreadMs * 2 ** (this.#attempts - 1));
     const { raft, connected } = this.#options;
     const before = this.#voters().filter((id) => id < raft.id && connected(id));
-    return before.length * turnMs + random * jitterMs;
+    return before.length * staggerMs + random * jitterMs;
   }
 
   #voters(): readonly NodeId[] {

@@ -1,9 +1,9 @@
 /**
- * The loop that drives the Raft core. Every event schedules one iteration of the loop, called a _turn_. A turn passes
+ * The loop that drives the Raft core. Every event schedules one _pass_ through the loop. A pass hands
  * all messages, proposals and reads that have arrived to Raft, and then handles Raft's Ready: it sends messages, starts
  * one log write, and applies committed entries.
  *
- * A turn never awaits anything. An exception in a turn means a bug or a broken disk, and stops the member.
+ * A pass never awaits anything. An exception in a pass means a bug or a broken disk, and stops the member.
  */
 import type { Clock } from '@flotilla/base';
 import type { Message, Raft, Ready } from '@flotilla/raft';
@@ -18,7 +18,7 @@ import type { Proposals } from './proposals.ts';
 import type { Reads } from './reads.ts';
 import type { SnapshotReceiver, SnapshotSender } from './snapshots.ts';
 import type { Ticking } from './ticking.ts';
-import { Turns, type TurnsOptions } from './turns.ts';
+import { Passes, type PassesOptions } from './passes.ts';
 
 /**
  * Maximum delays, in milliseconds, of the work that may lag behind the Raft log: updating the witness file (which
@@ -45,7 +45,7 @@ export interface DriverParts {
   readonly ticking: Ticking;
 }
 
-export interface DriverOptions extends Pick<TurnsOptions, 'endOfTurn' | 'soon'> {
+export interface DriverOptions extends Pick<PassesOptions, 'endOfIteration' | 'soon'> {
   readonly clock: Clock;
   readonly lag?: Pick<Lag, 'newsMs'>;
   readonly onFailure: (error: unknown) => void;
@@ -57,7 +57,7 @@ export class Driver {
   #stopped = false;
   #inbox: Message[] = [];
   #outbox: Message[] = [];
-  readonly #turns: Turns;
+  readonly #passes: Passes;
   readonly #news: CommitNotifier;
   readonly #forwarded = new ForwardedProposals();
 
@@ -65,9 +65,9 @@ export class Driver {
     this.#options = options;
     const release = (messages: readonly Message[]): void => this.#guarded(({ transport }) => transport.send(messages));
     this.#news = new CommitNotifier({ clock: options.clock, delayMs: options.lag?.newsMs, release });
-    const { endOfTurn, soon } = options;
-    const turn = (): void => this.#guarded((parts) => this.#turn(parts));
-    this.#turns = new Turns({ endOfTurn, soon, isCalm: () => this.#isCalm(), turn });
+    const { endOfIteration, soon } = options;
+    const pass = (): void => this.#guarded((parts) => this.#pass(parts));
+    this.#passes = new Passes({ endOfIteration, soon, isCalm: () => this.#isCalm(), pass });
   }
 
   /**
@@ -85,17 +85,17 @@ export class Driver {
     this.#parts?.backPressure.stop();
   }
 
-  /** Schedules a turn, that is, one iteration of the driver's loop. */
+  /** Schedules a pass of the driver's loop. */
   readonly schedule = (): void => {
-    if (this.#runs) this.#turns.schedule();
+    if (this.#runs) this.#passes.schedule();
   };
 
   /**
-   * Schedules a turn (one iteration of the driver's loop) for a new entry or commit index. To cut latency, the turn
+   * Schedules a pass for a new entry or commit index. To cut latency, the pass
    * runs earlier than usual if no other entry is awaiting commit.
    */
   readonly hurry = (): void => {
-    if (this.#runs) this.#turns.hurry();
+    if (this.#runs) this.#passes.hurry();
   };
 
   /**
@@ -140,7 +140,7 @@ export class Driver {
     }
   }
 
-  #turn(parts: DriverParts): void {
+  #pass(parts: DriverParts): void {
     const { raft, proposals, reads, snapshotReceiver, backPressure } = parts;
     const messages = backPressure.admit(this.#inbox);
     this.#inbox = [];

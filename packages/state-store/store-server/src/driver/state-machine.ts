@@ -27,7 +27,7 @@ export interface StateMachineOptions {
   /** Milliseconds after which an unused simple auth token expires. */
   readonly authTokenTtlMs: number;
   /** Runs `callback` after the event loop has polled the sockets. */
-  readonly endOfTurn: (callback: () => void) => void;
+  readonly endOfIteration: (callback: () => void) => void;
   readonly metrics: Pick<StoreMetrics, 'leases' | 'compactions'>;
   readonly onFailure: (error: unknown) => void;
 }
@@ -47,14 +47,14 @@ export class StateMachine {
   constructor(opened: OpenedState, options: StateMachineOptions) {
     this.#options = options;
     this.#opened = opened;
-    const { clock, randomness, watchProgressIntervalMs, endOfTurn, onFailure } = options;
+    const { clock, randomness, watchProgressIntervalMs, endOfIteration, onFailure } = options;
     this.scheduler = new ReadScheduler({ budget: options.clientBudget, nextSlice: () => this.nextSlice() });
     const hubOptions = {
       clock,
       randomness,
       scheduler: this.scheduler,
       progressIntervalMs: watchProgressIntervalMs,
-      defer: endOfTurn,
+      defer: endOfIteration,
       onFailure,
     };
     this.#watchHub = createWatchHub(opened.store, hubOptions);
@@ -96,7 +96,7 @@ export class StateMachine {
   }
 
   #scheduleSlice(): void {
-    this.#options.endOfTurn(() => {
+    this.#options.endOfIteration(() => {
       this.#awaitingSlice.shift()?.();
       if (this.#awaitingSlice.length > 0) this.#scheduleSlice();
     });

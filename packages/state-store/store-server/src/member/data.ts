@@ -166,7 +166,7 @@ export async function recoverMember(
 ): Promise<{ readonly machine: StateMachine; readonly raft: Raft }> {
   const { log } = data;
   const { store, state } = opened;
-  const { clock, randomness, endOfTurn, metrics, logger } = environment;
+  const { clock, randomness, endOfIteration, metrics, logger } = environment;
   const { watchProgressIntervalMs, authTokenTtlMs, membership, dataDir: directory } = settings;
   const fitting = await fitTogether(directory, { data, opened });
   const recovered = settings.forceNewCluster
@@ -182,7 +182,7 @@ export async function recoverMember(
     : fitting;
   const { base, entries } = recovered;
   state.logSyncedTo(log.synced.index);
-  const given = { clock, randomness, endOfTurn, metrics, logger: environment.logger, onFailure: fail };
+  const given = { clock, randomness, endOfIteration, metrics, logger: environment.logger, onFailure: fail };
   const options = { ...given, clientBudget: environment.clientBudget, watchProgressIntervalMs, authTokenTtlMs };
   const machine = new StateMachine(opened, options);
   // If a closure used `store`, Raft's `random` callback would retain it after a snapshot has replaced it.

@@ -32,8 +32,8 @@ export interface MemberEnvironment {
   readonly createRaft?: (options: RaftOptions) => Raft;
   /** The free space of the disk with the data directory. Default: always enough. */
   readonly diskSpace?: DiskSpace;
-  /** Runs `callback` at the end of this turn of the event loop. */
-  readonly endOfTurn: (callback: () => void) => void;
+  /** Runs `callback` at the end of this iteration of the event loop. */
+  readonly endOfIteration: (callback: () => void) => void;
   /** Runs `callback` as soon as the current callback has returned. */
   readonly soon: (callback: () => void) => void;
   readonly startTransport: (receiver: PeerReceiver) => PeerTransport;

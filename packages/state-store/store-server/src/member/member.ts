@@ -176,7 +176,7 @@ function tick({ settings, environment, raft }: MemberCore, parts: MemberParts): 
     raft,
     tickMs: settings.heartbeatMs,
     electionTicks: settings.electionTicks,
-    afterPoll: environment.endOfTurn,
+    afterPoll: environment.endOfIteration,
     onLateHeartbeats: () => environment.metrics.heartbeatFailures.add(parts.peerList.others.length),
     isResting: () => !admission.isAdmitted || campaigning.isBackingOff,
     onTick() {

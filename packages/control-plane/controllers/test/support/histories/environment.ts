@@ -83,7 +83,7 @@ export async function createEnvironment(options: EnvironmentOptions): Promise<En
   const isAtWork = (): boolean =>
     everStarted.some((one) => one.isLeader && one.health().some(({ working }) => working > 0));
   const clock = createManualClock(undefined, async () => {
-    // The in-memory server and the controllers wait only for promises, so one turn of the event loop lets them finish
+    // The in-memory server and the controllers wait only for promises, so one iteration of the event loop lets them finish
     // their work.
     await setImmediate();
     if (worksOutside) while (isAtWork()) await setImmediate();

@@ -65,7 +65,7 @@ export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptio
   // LevelDB's table files are verified on every open. That includes the copy of a database that is made to recover from
   // a full disk, because the copy links to the same table files, which may be very old.
   await checkTables(directory);
-  // Constructing `Level` also starts opening the database, in the next turn of the event loop.
+  // Constructing `Level` also starts opening the database, in the next iteration of the event loop.
   const level = new Level<Uint8Array, Uint8Array>(directory, { ...encoding, ...tuning, createIfMissing });
   try {
     await level.open();

@@ -1,14 +1,14 @@
 /**
- * Tests the order in which `atTurnEnd`, `withoutBatching` and `behindPromises` run their callbacks within an event loop
+ * Tests the order in which `atIterationEnd`, `withoutBatching` and `behindPromises` run their callbacks within an event loop
  * iteration.
  */
 import t from 'tap';
-import { atTurnEnd, behindPromises, withoutBatching } from '@flotilla/base';
+import { atIterationEnd, behindPromises, withoutBatching } from '@flotilla/base';
 
 const turnOver = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 
 t.test(
-  'a callback passed to behindPromises runs after the current atTurnEnd callback and its promise chains, in the same event loop iteration',
+  'a callback passed to behindPromises runs after the current atIterationEnd callback and its promise chains, in the same event loop iteration',
   async (t) => {
     const order: string[] = [];
     const answer = async (): Promise<void> => {
@@ -16,7 +16,7 @@ t.test(
       order.push('answered');
       behindPromises(() => order.push('written'));
     };
-    atTurnEnd(() => {
+    atIterationEnd(() => {
       behindPromises(() => order.push('written before the answer'));
       void answer();
       void answer();
@@ -32,7 +32,7 @@ t.test(
   'a callback passed to behindPromises runs as soon as pending promise callbacks are done, before the end of the event loop iteration',
   async (t) => {
     const order: string[] = [];
-    atTurnEnd(() => order.push('worked'));
+    atIterationEnd(() => order.push('worked'));
     process.nextTick(() => order.push('ticked'));
     const hops = async (): Promise<void> => {
       for (let hop = 0; hop < 20; hop++) await Promise.resolve();
@@ -48,9 +48,9 @@ t.test(
   },
 );
 
-t.test('atTurnEnd called from an atTurnEnd callback runs in the next event loop iteration', async (t) => {
+t.test('atIterationEnd called from an atIterationEnd callback runs in the next event loop iteration', async (t) => {
   const order: string[] = [];
-  atTurnEnd(() => atTurnEnd(() => order.push('later')));
+  atIterationEnd(() => atIterationEnd(() => order.push('later')));
   await turnOver();
   t.strictSame(order, []);
   await turnOver();

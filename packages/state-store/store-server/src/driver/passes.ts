@@ -1,6 +1,6 @@
 /**
- * Decides when the Raft driver runs an iteration of its loop (a _turn_). Most turns run at the end of the event loop
- * iteration, so that all socket input forms one batch. A single entry has nothing to be batched with, so its turn runs
+ * Decides when the Raft driver runs a _pass_ of its loop. Most passes run at the end of the event loop
+ * iteration, so that all socket input forms one batch. A single entry has nothing to be batched with, so its pass runs
  * as soon as the current callback returns, which lowers the latency of a single put.
  */
 
@@ -10,25 +10,25 @@
  */
 const mostHurried = 64;
 
-export interface TurnsOptions {
-  /** Runs `callback` at the end of this turn of the event loop, after the sockets were polled. */
-  readonly endOfTurn: (callback: () => void) => void;
+export interface PassesOptions {
+  /** Runs `callback` at the end of this iteration of the event loop, after the sockets were polled. */
+  readonly endOfIteration: (callback: () => void) => void;
   /** Runs `callback` as soon as the current callback has returned. */
   readonly soon: (callback: () => void) => void;
   /** Returns true if at most one entry is awaiting commit, so that there is nothing to batch. */
   readonly isCalm: () => boolean;
-  readonly turn: () => void;
+  readonly pass: () => void;
 }
 
-export class Turns {
-  readonly #options: TurnsOptions;
+export class Passes {
+  readonly #options: PassesOptions;
   #asked = false;
   /**
    * The number of iterations of the Raft driver's loop that `hurry` has run early since the sockets were last polled.
    */
   #hurried = 0;
 
-  constructor(options: TurnsOptions) {
+  constructor(options: PassesOptions) {
     this.#options = options;
   }
 
@@ -37,12 +37,12 @@ export class Turns {
     if (this.#asked) return;
     this.#asked = true;
     this.#hurried = 0;
-    this.#options.endOfTurn(this.#take);
+    this.#options.endOfIteration(this.#take);
   };
 
   /**
-   * Schedules a turn (one iteration of the Raft driver's loop) for a new entry or commit index. If no other entry is
-   * awaiting commit, the turn runs without waiting for the sockets to be polled.
+   * Schedules a pass for a new entry or commit index. If no other entry is
+   * awaiting commit, the pass runs without waiting for the sockets to be polled.
    */
   readonly hurry = (): void => {
     if (this.#asked) return;
@@ -54,6 +54,6 @@ export class Turns {
 
   readonly #take = (): void => {
     this.#asked = false;
-    this.#options.turn();
+    this.#options.pass();
   };
 }

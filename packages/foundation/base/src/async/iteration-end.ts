@@ -1,5 +1,5 @@
 /**
- * Schedules callbacks for the end of the current event loop iteration (a "turn"), after socket reads were handled and
+ * Schedules callbacks for the end of the current event loop iteration, after socket reads were handled and
  * before the next poll. Work that was collected during the iteration can then be processed as one batch, and its output
  * is still sent in the same iteration.
  */
@@ -13,12 +13,12 @@ const settled = Promise.resolve();
  * Runs `callback` at the end of the current event loop iteration. If called from such a callback, it runs at the end of
  * the next iteration.
  */
-export function atTurnEnd(callback: () => void): void {
+export function atIterationEnd(callback: () => void): void {
   setImmediate(runAtEnd, callback);
 }
 
 /**
- * Runs `callback` as soon as the currently executing callback has returned. Use it instead of `atTurnEnd` when there is
+ * Runs `callback` as soon as the currently executing callback has returned. Use it instead of `atIterationEnd` when there is
  * no other work to batch with.
  */
 export function withoutBatching(callback: () => void): void {

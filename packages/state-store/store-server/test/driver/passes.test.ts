@@ -1,46 +1,46 @@
 /**
- * Tests Turns, which decides whether the Raft driver runs immediately or after the event loop has polled the sockets.
+ * Tests Passes, which decides whether the Raft driver runs immediately or after the event loop has polled the sockets.
  */
 import t from 'tap';
-import { Turns } from '@flotilla/store-server';
+import { Passes } from '@flotilla/store-server';
 
 /** The callbacks that were scheduled and have not run yet. */
 interface Asked {
-  readonly endOfTurn: (() => void)[];
+  readonly endOfIteration: (() => void)[];
   readonly soon: (() => void)[];
 }
 
 function turnsWith(isCalm: () => boolean): {
-  readonly turns: Turns;
+  readonly passes: Passes;
   readonly asked: Asked;
   readonly ran: () => number;
 } {
-  const asked: Asked = { endOfTurn: [], soon: [] };
+  const asked: Asked = { endOfIteration: [], soon: [] };
   let ran = 0;
-  const turns = new Turns({
-    endOfTurn: (callback) => asked.endOfTurn.push(callback),
+  const passes = new Passes({
+    endOfIteration: (callback) => asked.endOfIteration.push(callback),
     soon: (callback) => asked.soon.push(callback),
     isCalm,
-    turn: () => void ran++,
+    pass: () => void ran++,
   });
-  return { turns, asked, ran: () => ran };
+  return { passes, asked, ran: () => ran };
 }
 
 t.test(
   'a member processes a new Raft entry immediately if no others are in flight, and otherwise lets the event loop poll the sockets first',
   async (t) => {
     let isCalm = true;
-    const { turns, asked, ran } = turnsWith(() => isCalm);
-    turns.hurry();
-    turns.hurry();
-    turns.schedule();
-    t.equal(asked.soon.length, 1, 'one turn for all that asked');
+    const { passes, asked, ran } = turnsWith(() => isCalm);
+    passes.hurry();
+    passes.hurry();
+    passes.schedule();
+    t.equal(asked.soon.length, 1, 'one pass for all that asked');
     asked.soon.pop()?.();
     t.equal(ran(), 1);
     isCalm = false;
-    turns.hurry();
+    passes.hurry();
     t.equal(asked.soon.length, 0);
-    asked.endOfTurn.pop()?.();
+    asked.endOfIteration.pop()?.();
     t.equal(ran(), 2);
   },
 );
@@ -48,15 +48,15 @@ t.test(
 t.test(
   'a member runs its Raft loop at most 64 times in a row before it lets the event loop poll the sockets',
   async (t) => {
-    const { turns, asked } = turnsWith(() => true);
+    const { passes, asked } = turnsWith(() => true);
     let row = 0;
     let longest = 0;
     for (let i = 0; i < 1000; i++) {
-      turns.hurry();
+      passes.hurry();
       const soon = asked.soon.pop();
       row = soon ? row + 1 : 0;
       longest = Math.max(longest, row);
-      (soon ?? asked.endOfTurn.pop())?.();
+      (soon ?? asked.endOfIteration.pop())?.();
     }
     t.ok(longest > 1 && longest <= 64, `${longest} in a row`);
   },

@@ -10,7 +10,7 @@
  */
 export type GiveWay = () => Promise<void>;
 
-export function createTurns(size: number): (check: (giveWay: GiveWay) => Promise<void>) => Promise<void> {
+export function createSlots(size: number): (check: (giveWay: GiveWay) => Promise<void>) => Promise<void> {
   const waiting = new Set<() => void>();
   let free = size;
   const enter = async (): Promise<void> => {
