@@ -102,6 +102,7 @@ export async function startEtcd(
     'listen-peer-urls': peer,
     'initial-advertise-peer-urls': peer,
     'log-level': 'fatal',
+    'unsafe-no-fsync': true,
   };
   const words = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
   return { endpoint: client, process: spawn(process.env['ETCD_PATH'] ?? '/usr/bin/etcd', words, { stdio: 'ignore' }) };

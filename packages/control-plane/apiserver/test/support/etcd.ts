@@ -41,6 +41,7 @@ export async function startEtcd(): Promise<TestEtcd> {
           'listen-peer-urls': peerUrl,
           'initial-advertise-peer-urls': peerUrl,
           'log-level': 'fatal',
+          'unsafe-no-fsync': true,
         }).map(([name, value]) => `--${name}=${value}`),
       ],
       { stdio: 'ignore' },
