@@ -13,6 +13,7 @@ export { requireUsableFileSystem } from './machine/file-system.ts';
 export { watchInstallation } from './machine/installation.ts';
 export { clusterUmask, raiseSoftLimits } from './machine/limits.ts';
 export { claimProject, releaseProject } from './project/claim-project.ts';
+export { type ComposeDoubt, findComposeCluster, findVolumeSurprises } from './project/compose-cluster.ts';
 export { type ProjectConflict, isConflict } from './project/match-project.ts';
 export { pointerFile, writePointer } from './project/pointer.ts';
 export { type ProjectClusters, findProjectClusters, listedClusters } from './project/project-clusters.ts';
@@ -24,15 +25,10 @@ export {
   removeComposeRecords,
   writeComposeRecord,
 } from './state/compose-records.ts';
-export {
-  type OutsideProject,
-  forgetOutsideProjects,
-  readOutsideProjects,
-  recordOutsideProject,
-} from './user/outside-projects.ts';
+export { forgetOutsideProjects, recordOutsideProject } from './user/outside-projects.ts';
 export { kubeconfigContextName } from './state/context-name.ts';
 export { type LastStart, readLastStart, writeLastStart } from './state/last-start.ts';
-export { type Project, directoryFingerprint, hasState, projectOfCluster } from './state/project-records.ts';
+export { type Project, hasState, projectOfCluster } from './state/project-records.ts';
 export { isSharedCluster, sharedCluster, sharedClusterBase, sharedClusterName } from './state/shared-cluster.ts';
 export { type LocalCluster, withLocalCluster } from './supervisor/local-cluster.ts';
 export { AlreadyUpError } from './supervisor/prepare.ts';

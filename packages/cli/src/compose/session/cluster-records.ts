@@ -1,4 +1,4 @@
-/** Keeps the records by which `chooseComposeCluster` finds the cluster that has a project's volumes. */
+/** Keeps the records by which `findComposeCluster` finds the cluster that has a project's volumes. */
 import { existsSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { isTerminating, persistentVolumeClaims } from '@flotilla/api';
@@ -9,6 +9,7 @@ import { toObjectName } from '@flotilla/compose';
 import { readState } from '@flotilla/compose/project';
 import {
   type ComposeRecord,
+  findVolumeSurprises,
   forgetOutsideProjects,
   isSharedCluster,
   projectOfCluster,
@@ -17,15 +18,14 @@ import {
   removeComposeRecords,
   writeComposeRecord,
 } from '@flotilla/local-cluster';
-import { stateOfKubeconfig } from '../../cluster-choice/choose-cluster.ts';
-import { findVolumeSurprises } from '../../cluster-choice/compose-cluster.ts';
+import { flagsToName, stateOfKubeconfig } from '../../cluster-choice/choose-cluster.ts';
 import { clusterName } from '../../cluster-choice/project.ts';
 
 /** Records that the project is about to use the kubeconfig's cluster, and returns warnings. */
 export function recordCluster(record: ComposeRecord, kubeconfig: string): readonly string[] {
   const state = stateOfKubeconfig(kubeconfig);
   const isOwn = isOwnRunningCluster(state);
-  const warnings = isOwn ? findVolumeSurprises(record, state) : [];
+  const warnings = isOwn ? findVolumeSurprises(record, state, flagsToName) : [];
   if (isOwn) writeComposeRecord(state, record);
   const { name, directory, volumes } = record;
   if (volumes.length === 0 || projectOfCluster(state) || isSharedCluster(state)) return warnings;

@@ -3,7 +3,7 @@
  * identified by its name, as in Docker. Several clusters can have unrelated projects of one name, so the directory
  * decides between clusters.
  */
-import type { ComposeRecord } from '@flotilla/local-cluster';
+import type { ComposeRecord } from '../state/compose-records.ts';
 
 /** A cluster's record of a project that has the wanted name. */
 export interface Namesake extends Pick<ComposeRecord, 'directory' | 'fingerprint'> {
