@@ -104,6 +104,7 @@ export {
   ownNetwork,
   underHttps,
 } from './net/dial.ts';
+export { findForbiddenAddress, forbiddenAddressHeader } from './net/forbidden-address.ts';
 export {
   type IpFamily,
   type IpRange,

@@ -5,7 +5,15 @@ import { type IncomingHttpHeaders, type RequestListener, createServer } from 'no
 import { basename, join, relative } from 'node:path';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { type DialTarget, type Logger, joinSockets, limitConnections, errorMessageOf } from '@flotilla/base';
+import {
+  type DialTarget,
+  type Logger,
+  joinSockets,
+  limitConnections,
+  errorMessageOf,
+  findForbiddenAddress,
+  forbiddenAddressHeader,
+} from '@flotilla/base';
 import { type CleanupHook, registerCleanupHook } from '@flotilla/linux';
 
 export interface ConnectProxyOptions {
@@ -73,7 +81,11 @@ export async function startConnectProxy({ dial, logger, ...options }: ConnectPro
         // a Socket.
         joinSockets(client as Socket, upstream);
       },
-      (error: unknown) => client.end(`HTTP/1.1 502 Bad Gateway\r\n\r\n${errorMessageOf(error)}`),
+      (error: unknown) => {
+        const address = findForbiddenAddress(error);
+        const header = address === undefined ? '' : `${forbiddenAddressHeader}: ${address}\r\n`;
+        client.end(`HTTP/1.1 502 Bad Gateway\r\n${header}\r\n${errorMessageOf(error)}`);
+      },
     );
   });
   rmSync(options.socketPath, { force: true });

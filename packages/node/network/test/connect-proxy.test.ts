@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
-import { type DialTarget, dialTcp } from '@flotilla/base';
+import { type DialTarget, dialRemote, dialTcp } from '@flotilla/base';
 import { createDirectory, createRecordingLogger } from '@flotilla/base/test/support/bench';
 import { startConnectProxy } from '@flotilla/network';
 import { awaitEnd, owned, receive, squeezeBudget, startServer } from './support/sockets.ts';
@@ -48,6 +48,12 @@ t.test(
     t.notOk(existsSync(proxy.socketPath));
   },
 );
+
+t.test('the CONNECT proxy names a forbidden address in a header', async (t) => {
+  const [{ port }, { send }] = [await startServer(t), await openProxy(t, (to) => dialRemote(to))];
+  const answer = await text(send(`CONNECT 127.0.0.1:${port} HTTP/1.1\r\n\r\n`));
+  t.match(answer, /^HTTP\/1.1 502 Bad Gateway\r\nflotilla-forbidden-address: 127.0.0.1\r\n\r\n/);
+});
 
 t.test(
   'the CONNECT proxy returns 400 for a malformed target, 405 for other methods, and 502 with the reason for a failed dial',

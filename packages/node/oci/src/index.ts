@@ -9,6 +9,7 @@ export { tryUnpacking } from './layers/trial.ts';
 export { whiteoutsName } from './layers/unpacking.ts';
 export { type Credentials, credentialsFor, parseDockerConfig } from './registry/credentials.ts';
 export { readDockerLogin, serveDockerLogin, withLoginProblem } from './registry/docker-login.ts';
+export { causeOfStatus } from './registry/responses.ts';
 export {
   allowRegistryRemedy,
   loopbackRemedy,

@@ -162,11 +162,12 @@ t.test(
     );
     const check: TargetCheck = (address) =>
       Promise.resolve(address === '127.0.0.3' ? 'it is an address of a pod' : undefined);
-    const refusal = /is an address of a pod; an administrator can allow/;
+    const refusal = /is an address of a pod; to allow a registry on this machine/;
     t.match(await pull(t, victim, { check }), refusal);
     const proxy = `http://${await listen(t, createServer(notFound))}`;
     const throughProxy = { check: () => Promise.resolve('it is an address of a pod'), env: { HTTPS_PROXY: proxy } };
-    t.match(await pull(t, '10.244.0.3', throughProxy), refusal, 'through an HTTP proxy');
+    const remoteRefusal = /is an address of a pod; an administrator can allow/;
+    t.match(await pull(t, '10.244.0.3', throughProxy), remoteRefusal, 'through an HTTP proxy');
     const answers = [
       [307, { location: `http://${victim}/` }],
       [401, { 'www-authenticate': `Bearer realm="http://${victim}/token"` }],

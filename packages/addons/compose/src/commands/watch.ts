@@ -97,6 +97,7 @@ export async function applyChanges(
     report('Watching for changes; press Ctrl-C to stop');
     while (!signal.aborted) {
       if (triggers.every(({ changed }) => changed.size === 0)) await once(changes, 'change', { signal });
+      // oxlint-disable-next-line mechanisms/no-sleep-loop -- collects a burst of file events into one batch
       await sleep(systemClock, batchMs, signal);
       for (const name of Object.keys(options.project.services)) {
         const own = triggers.filter(({ service, changed }) => service === name && changed.size > 0);

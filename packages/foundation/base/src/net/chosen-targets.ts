@@ -17,6 +17,7 @@ import { type Dial, type NetworkAccess, ownNetwork } from './dial.ts';
 import { canonicalAddress, ipFamilyOf } from './ip-range.ts';
 import { createLookupQueue } from './lookup-queue.ts';
 import { isForbiddenTarget, isLoopbackAddress } from './special-addresses.ts';
+import { ForbiddenAddressError } from './forbidden-address.ts';
 
 /**
  * Classifies the owner of an IP address that an API object names as a connection target, relative to that object's
@@ -89,7 +90,8 @@ export async function allowedAddresses(host: string, check: TargetCheck): Promis
   const addresses = (await lookupInTurn(host, check.namespace ?? '')).map(({ address }) => canonicalAddress(address));
   const refusals = await Promise.all(addresses.map(check));
   const allowed = addresses.filter((_, index) => refusals[index] === undefined);
-  if (allowed.length === 0) throw new OperatingError('ADDRESS_FORBIDDEN', refusals[0] ?? `${host} has no address`);
+  if (allowed.length === 0)
+    throw new ForbiddenAddressError(addresses[0] ?? '', refusals[0] ?? `${host} has no address`);
   return allowed.map((address) => ({ address, family: isIP(address) })).sort((a, b) => a.family - b.family);
 }
 
@@ -117,7 +119,7 @@ export async function checkName(host: string, check: TargetCheck): Promise<void>
   if (found.status === 'rejected' && found.reason instanceof OperatingError) throw found.reason;
   for (const { address } of found.status === 'fulfilled' ? found.value : []) {
     const refusal = await check(canonicalAddress(address));
-    if (refusal !== undefined) throw new OperatingError('ADDRESS_FORBIDDEN', refusal);
+    if (refusal !== undefined) throw new ForbiddenAddressError(canonicalAddress(address), refusal);
   }
 }
 

@@ -9,6 +9,7 @@ import { type LookupFunction, Socket, connect } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { deferToEventLoop } from '../async/pacer.ts';
 import { isForbiddenTarget } from './special-addresses.ts';
+import { ForbiddenAddressError } from './forbidden-address.ts';
 
 export interface DialTarget {
   /** A hostname or an IP address. */
@@ -62,9 +63,7 @@ export async function resolveRemoteAddresses(host: string): Promise<readonly Loo
   const addresses = await lookup(host, { all: true });
   const forbidden = addresses.find(({ address }) => isForbiddenTarget(address, { onLoopback: false }));
   if (!forbidden) return addresses;
-  throw Object.assign(new Error(`${forbidden.address} is a loopback or link-local address`), {
-    code: 'ADDRESS_FORBIDDEN',
-  });
+  throw new ForbiddenAddressError(forbidden.address, `${forbidden.address} is a loopback or link-local address`);
 }
 
 function connected(socket: Socket, { signal }: DialOptions = {}): Promise<Socket> {

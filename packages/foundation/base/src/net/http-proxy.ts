@@ -8,6 +8,7 @@ import { type Socket, isIP } from 'node:net';
 import { OperatingError } from '../errors.ts';
 import { ipFamilyOf, ipNumber, parseIpRange } from './ip-range.ts';
 import { isLoopbackAddress } from './special-addresses.ts';
+import { ForbiddenAddressError, forbiddenAddressHeader } from './forbidden-address.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -91,5 +92,7 @@ export async function openTunnel(proxy: Socket, { to, headers, signal }: TunnelO
   // Use the body as the error message only if it is one short line. Anything longer is probably an HTML error page.
   const reason = /^[^<\n]{1,200}$/.exec(body.toString().trim())?.[0];
   const message = reason ?? `the proxy responded with ${response.statusCode} ${response.statusMessage}`;
-  throw new OperatingError('PROXY_REFUSED', message);
+  const address = response.headers[forbiddenAddressHeader];
+  const cause = typeof address === 'string' ? new ForbiddenAddressError(address, message) : undefined;
+  throw new OperatingError('PROXY_REFUSED', message, { cause });
 }

@@ -285,9 +285,10 @@ async function pullWith(options: ImagePullerOptions, service: ImageService, requ
       );
       return { imageRef: pulled.image_ref, secret: ofSecrets.find((one) => one === auth) };
     } catch (error) {
-      failure = auth ? withoutCredentials(error, auth) : error;
+      failure = withLoginProblem(error, login);
+      if (auth) failure = withoutCredentials(failure, auth);
       if (signal.aborted || errorCodeOf(error) !== 'IMAGE_PULL_FAILED') break;
     }
   }
-  throw withLoginProblem(failure, login);
+  throw failure;
 }

@@ -209,6 +209,7 @@ async function sendHook(request: HttpGet): Promise<CheckResult> {
     await httpGet(request);
     return { success: true };
   } catch (error) {
+    // oxlint-disable-next-line mechanisms/no-error-text -- Node.js gives all of OpenSSL's handshake errors one code
     if (action.scheme !== 'HTTPS' || !notTls.test(errorMessageOf(error))) throw error;
   }
   const httpHeaders = (action.httpHeaders ?? []).filter(({ name }) => name.toLowerCase() !== 'authorization');

@@ -223,6 +223,7 @@ export class PodWorker {
           delayMs = retry.nextMs();
           logger.warn('pod sync failed', { ...this.identity, reason: errorMessageOf(error) });
         }
+        // oxlint-disable-next-line mechanisms/no-sleep-loop -- the state machine of a pod, which takes all wakes of an iteration in one step
         await sleep(clock, delayMs, signal, woken);
         // Yield to the event loop, so that a busy pod does not block the workers of other pods.
         await new Promise<void>(atIterationEnd);

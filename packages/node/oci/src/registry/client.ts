@@ -4,10 +4,26 @@
  * digests.
  */
 import type { Readable } from 'node:stream';
-import { type Clock, OperatingError, createBoundedMap, errorCodeOf, errorMessageOf } from '@flotilla/base';
+import {
+  type Clock,
+  OperatingError,
+  createBoundedMap,
+  errorCodeOf,
+  errorMessageOf,
+  findForbiddenAddress,
+  isForbiddenTarget,
+} from '@flotilla/base';
 import { type Descriptor, indexTypes, manifestTypes, sha256Digest } from '../format/manifest.ts';
 import { type Ask, type Exchange, type Exchanger, type RegistryRequest, createExchanger } from './exchange.ts';
-import { type Response, describeStatus, firstHeader, readAll, readDetail, retryAfterMs } from './responses.ts';
+import {
+  type Response,
+  describeStatus,
+  firstHeader,
+  readAll,
+  readDetail,
+  retryAfterMs,
+  causeOfStatus,
+} from './responses.ts';
 import { type Endpoint, type RegistrySettings, allowRegistryRemedy, loopbackRemedy } from './settings.ts';
 import { type TransportOptions, createTransport } from './transport.ts';
 
@@ -152,9 +168,9 @@ function createReader({ settings, askOne, credentialOf }: Exchanger, clock: Cloc
     const { name, endpoint } = exchange;
     const [credential, { method = 'GET' }] = [credentialOf(exchange), what];
     const key = JSON.stringify([endpoint.base, name.repository, credential, method, what.path.split('/')[0]]);
-    const refuse = (reason: string, waitMs: number): OperatingError => {
+    const refuse = (reason: string, waitMs: number, options = {}): OperatingError => {
       const wait = waitMs > 0 ? `; the registry asks to wait ${Math.ceil(waitMs / 1000)} s` : '';
-      return new OperatingError('IMAGE_PULL_FAILED', `${name.host}/${name.repository}: ${reason}${wait}`);
+      return new OperatingError('IMAGE_PULL_FAILED', `${name.host}/${name.repository}: ${reason}${wait}`, options);
     };
     const pause = pauses.get(key);
     if (pause && pause.untilMs > clock.monotonicMs()) throw refuse(pause.reason, pause.untilMs - clock.monotonicMs());
@@ -169,7 +185,7 @@ function createReader({ settings, askOne, credentialOf }: Exchanger, clock: Cloc
     if (method === 'HEAD' && (isServed || isUnclear)) return undefined;
     const waitMs = Math.min(retryAfterMs(response, clock.wallMs()) ?? 0, pauseMaxMs);
     if (waitMs > 0) pauses.set(key, { untilMs: clock.monotonicMs() + waitMs, reason });
-    throw refuse(reason, waitMs);
+    throw refuse(reason, waitMs, causeOfStatus(statusCode));
   };
 
   return async (what: Ask, request: RegistryRequest, suffices?: (head: Response) => boolean) => {
@@ -264,6 +280,7 @@ async function refusalOf(response: Response, { name }: RegistryRequest): Promise
   return new OperatingError(
     'IMAGE_PUSH_FAILED',
     `${name.host}/${name.repository}: ${reason}${await readDetail(response)}`,
+    causeOfStatus(response.statusCode),
   );
 }
 
@@ -274,10 +291,9 @@ function unreachable({ base }: Endpoint, cause: unknown): OperatingError {
 
 function reasonOf(error: unknown): string {
   const message = errorMessageOf(error) || (errorCodeOf(error) ?? 'no answer');
-  // Match on the message instead of the error code. In a local cluster, pulls go through a CONNECT proxy, which passes
-  // on only the error's text when it refuses a connection.
-  if (message.includes(' is an address of ')) return `${message}; ${allowRegistryRemedy}`;
-  return message.endsWith('link-local address') ? `${message}; ${loopbackRemedy}` : message;
+  const address = findForbiddenAddress(error);
+  if (!address) return message;
+  return `${message}; ${isForbiddenTarget(address, { onLoopback: false }) ? loopbackRemedy : allowRegistryRemedy}`;
 }
 
 /**

@@ -13,6 +13,7 @@ import type { AuthConfig } from '@flotilla/cri';
 import { dockerHub } from '../format/image-name.ts';
 import { type Credentials, parseDockerConfig, patternOf } from './credentials.ts';
 import { readAll } from './responses.ts';
+import { isAccessDenied } from './responses.ts';
 
 export interface DockerLogin {
   readonly credentials: Credentials;
@@ -47,9 +48,8 @@ export async function readDockerLogin(host: string, gatewaySocket?: string): Pro
 
 /** Adds to a registry's refusal why the user's login could not be used. */
 export function withLoginProblem(error: unknown, { problem }: DockerLogin): unknown {
-  const message = errorMessageOf(error);
-  if (problem === undefined || !message.includes('access denied')) return error;
-  return new OperatingError(errorCodeOf(error) ?? 'IMAGE_PULL_FAILED', `${message}; ${problem}`);
+  if (problem === undefined || !isAccessDenied(error)) return error;
+  return new OperatingError(errorCodeOf(error) ?? 'IMAGE_PULL_FAILED', `${errorMessageOf(error)}; ${problem}`);
 }
 
 async function askHelper(program: string, host: string): Promise<AuthConfig | undefined> {

@@ -6,7 +6,7 @@ import { type Clock, OperatingError, type TargetCheck, createBoundedMap } from '
 import type { AuthConfig } from '@flotilla/cri';
 import type { ImageName } from '../format/image-name.ts';
 import { type Challenge, basicAuthorization, parseChallenges, readBearerToken, tokenRequest } from './access.ts';
-import { type Response, describeStatus, firstHeader, readDetail, readJsonBody } from './responses.ts';
+import { type Response, describeStatus, firstHeader, readDetail, readJsonBody, causeOfStatus } from './responses.ts';
 import { type Endpoint, type RegistrySettings, isLocalhost } from './settings.ts';
 import type { Request, Transport } from './transport.ts';
 
@@ -199,6 +199,7 @@ async function readToken(response: Response, url: URL, { name, auth, isPush }: E
     new OperatingError(
       isPush ? 'IMAGE_PUSH_FAILED' : 'IMAGE_PULL_FAILED',
       `${name.host}/${name.repository}: ${reason}`,
+      causeOfStatus(statusCode),
     );
   if (statusCode === 200) {
     const token = readBearerToken(await readJsonBody(response));

@@ -1,5 +1,5 @@
 /** Reads a registry's responses, and says what a refusal means. */
-import { OperatingError, isRecord, readBytes, recordsInList, stringOrEmpty } from '@flotilla/base';
+import { OperatingError, errorCodeOf, isRecord, readBytes, recordsInList, stringOrEmpty } from '@flotilla/base';
 import type { Dispatcher } from 'undici';
 import { documentMaxBytes } from '../format/manifest.ts';
 
@@ -45,6 +45,18 @@ export async function readDetail(response: Response): Promise<string> {
   const answer = read.status === 'fulfilled' && isRecord(read.value) ? read.value : {};
   const detail = stringOrEmpty(recordsInList(answer['errors'])[0]?.['message'] ?? answer['details']);
   return detail === '' ? '' : ` (${detail.replace(/\p{Cc}/gu, ' ').slice(0, detailMaxLength)})`;
+}
+
+const accessDenied = 'REGISTRY_ACCESS_DENIED';
+
+/** Returns the options that mark the error of a pull or push as a denial of access, if the status code is one. */
+export function causeOfStatus(statusCode: number): { readonly cause?: OperatingError } {
+  if (statusCode !== 401 && statusCode !== 403) return {};
+  return { cause: new OperatingError(accessDenied, `the registry responded with status ${statusCode}`) };
+}
+
+export function isAccessDenied(error: unknown): boolean {
+  return errorCodeOf(error) === accessDenied || (error instanceof Error && isAccessDenied(error.cause));
 }
 
 export function describeStatus(statusCode: number, { hasCredential }: { readonly hasCredential: boolean }): string {

@@ -452,7 +452,8 @@ t.test(
       reaches.push(`${headers['flotilla-reach'] as string} ${headers.host === url}`);
       dialForPull({ host: '127.0.0.1', port: Number(url.split(':')[1]) }, headers).then(
         (upstream) => socket.write('HTTP/1.1 200 OK\r\n\r\n', () => joinSockets(socket, upstream)),
-        (error: Error) => socket.end(`HTTP/1.1 502 Bad Gateway\r\n\r\n${error.message}\n`),
+        (error: Error) =>
+          socket.end(`HTTP/1.1 502 Bad Gateway\r\nflotilla-forbidden-address: 127.0.0.1\r\n\r\n${error.message}\n`),
       );
     });
     t.teardown(() => void gateway.close());

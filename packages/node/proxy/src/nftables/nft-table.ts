@@ -66,6 +66,7 @@ export function createNftTable({ table, skeleton }: NftTableOptions, upkeep: Tab
       try {
         await runNft(transaction.map(({ text: line }) => line).join('\n'));
       } catch (error) {
+        // oxlint-disable-next-line mechanisms/no-error-text -- nft has one exit code for all failures
         if (transaction.length === 1 || !errorMessageOf(error).includes(tooLarge)) throw error;
         elementsMax = Math.floor(transaction.reduce((sum, { elements }) => sum + elements, 0) / 2);
         await runAll(transaction);

@@ -51,6 +51,7 @@ export function withCheckedPulls(images: ImageService, options: CheckedPullOptio
 
   const download = async (name: string, { auth, check }: PullImageRequest, signal: AbortSignal): Promise<string> => {
     signal.throwIfAborted();
+    // oxlint-disable-next-line mechanisms/no-promise-lock -- downloads share one cleanup, and then run concurrently
     await (cleared = cleared.catch(() => removeOwnTree(parent)));
     mkdirSync(parent, { recursive: true, mode: 0o700 });
     const directory = mkdtempSync(join(parent, 'pull-'));

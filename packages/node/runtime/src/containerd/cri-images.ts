@@ -8,7 +8,7 @@ import {
   unlessAborted,
 } from '@flotilla/base';
 import type { Image, ImageService } from '@flotilla/cri';
-import { type RegistrySettings, loopbackRemedy, parseImageName } from '@flotilla/oci';
+import { type RegistrySettings, loopbackRemedy, parseImageName, causeOfStatus } from '@flotilla/oci';
 import { type CriClient, withRuntimeErrors, toRuntimeError } from './cri-client.ts';
 import { readDockerSettings } from './ctr.ts';
 import { filesystemFromWire, imageFromWire } from './from-wire.ts';
@@ -35,7 +35,11 @@ export function createImageService(client: CriClient, endpoint: string, registri
       await checkRegistry(parseImageName(image.image).host, registries);
       const metadata = sandbox && { sandbox_config: { metadata: sandbox.metadata } };
       const pull = images.PullImage({ image, ...(auth && { auth }), ...metadata }).catch((error: unknown) => {
-        const isUnreachable = errorMessageOf(error).startsWith('RegistryUnavailable');
+        // CRI tells these failures apart only by their messages.
+        const message = errorMessageOf(error);
+        if (message.includes('access denied'))
+          throw new OperatingError('IMAGE_PULL_FAILED', message, causeOfStatus(401));
+        const isUnreachable = message.startsWith('RegistryUnavailable');
         throw toRuntimeError(error, isUnreachable ? 'REGISTRY_UNAVAILABLE' : 'IMAGE_PULL_FAILED');
       });
       return { image_ref: (await unlessAborted(pull, signal)).image_ref };

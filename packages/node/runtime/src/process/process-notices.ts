@@ -37,6 +37,7 @@ export async function* processNotices(
     const found = new Map([...(listeners?.look() ?? []), ...(limitsCpu ? [] : unlimited(containers))]);
     for (const [key, notice] of found) if (!reported.has(key)) yield notice;
     reported = new Set(found.keys());
+    // oxlint-disable-next-line mechanisms/no-sleep-loop -- a generator can't yield from the callback of `repeat`
     await sleep(clock, checkMs, signal);
   }
 }

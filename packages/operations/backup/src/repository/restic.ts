@@ -217,6 +217,7 @@ const damage = /repository contains errors|invalid data returned/;
 
 /** Returns restic's words for who holds the lock, from a `REPOSITORY_LOCKED` error. */
 export function describeLockHolder(error: unknown): string {
+  // oxlint-disable-next-line mechanisms/no-error-text -- only the message of restic names the holder
   return /already locked.*? on \S+/.exec(errorMessageOf(error))?.[0] ?? 'locked';
 }
 
