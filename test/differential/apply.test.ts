@@ -7,11 +7,12 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { deployments } from '@flotilla/api';
-import { bodyOrThrow, connectionTo } from '@flotilla/api-client/raw-connection';
-import { parseExactJson } from '@flotilla/base';
+import { createRestClient, discoverResources } from '@flotilla/api-client';
+import { type RestRequest, openRestConnection, readText, restPath } from '@flotilla/api-client/rest';
+import { parseExactJson, stringifyExactJson } from '@flotilla/base';
 import { seed, sized } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
-import { applyLikeKubectl, discoverResources, findKind, resourcePath } from '@flotilla/cluster/kube';
+import { applyLikeKubectl, findKind } from '@flotilla/cluster/kube';
 import { parseManifests } from '@flotilla/cluster/manifests';
 import { temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
 import t from 'tap';
@@ -23,8 +24,9 @@ const skip = skipWithout('kubernetes');
 const directory = temporaryDirectory(t);
 const server = await startTestApiServer();
 const access = { server: server.url, tls: { ca: server.authority, serverName: 'localhost' }, token: tokens.admin };
-const connection = connectionTo(access);
-t.teardown(() => (connection.close(), server.stop()));
+const client = createRestClient(access);
+const connection = openRestConnection({ ...access, userAgent: 'flotilla' });
+t.teardown(() => (client.close(), connection.close(), server.stop()));
 writeFileSync(join(directory, 'ca.crt'), server.authority);
 
 async function kubectl(namespace: string, text: string, ...args: string[]): Promise<string> {
@@ -35,8 +37,12 @@ async function kubectl(namespace: string, text: string, ...args: string[]): Prom
     .stdout;
 }
 
-const send = async (method: 'GET' | 'POST' | 'PATCH', path: string, value?: object, type = 'application/json') =>
-  bodyOrThrow(await connection.send({ method, path, ...(value && { body: { type, value } }) }));
+async function send(method: RestRequest['method'], path: string, value?: object, type = 'application/json') {
+  const response = await connection.send({ method, path, body: value && { type, text: stringifyExactJson(value) } });
+  const text = await readText(server.url, response);
+  if ((response.statusCode ?? 500) >= 300) throw new Error(`${method} ${path}: ${text}`);
+  return parseExactJson(text);
+}
 const merge = (path: string, manager: string, patch: object) =>
   send('PATCH', `${path}?fieldManager=${manager}`, patch, 'application/merge-patch+json');
 
@@ -59,8 +65,10 @@ await send('POST', '/apis/apiextensions.k8s.io/v1/customresourcedefinitions', {
     ],
   },
 });
-await until('boats are served', async () => (await discoverResources(connection)).some(({ kind }) => kind === 'Boat'));
-const resources = await discoverResources(connection);
+await until('boats are served', async () =>
+  (await discoverResources(client)).resources.some(({ kind }) => kind === 'Boat'),
+);
+const { allVersions: resources } = await discoverResources(client);
 
 const { pick, maybe } = createDice(seed);
 const someOf = <T>(choices: readonly T[]): T[] => choices.filter(() => pick([true, true, false]));
@@ -122,18 +130,15 @@ function drawObjects(name: string): readonly object[] {
 const toText = (objects: readonly object[]): string => objects.map((one) => JSON.stringify(one)).join('\n---\n');
 const pathsIn = (fallback: string, text: string) =>
   parseManifests(text, 'file').map(({ apiVersion, kind, name, namespace = fallback, object }) => {
-    const resource = findKind(resources, apiVersion, kind);
-    return {
-      object,
-      path: resourcePath(resource, { namespace, name }),
-      collection: resourcePath(resource, { namespace }),
-    };
+    const { group, version, plural, namespaced } = findKind(resources, apiVersion, kind);
+    const ref = { group, version, resource: plural, namespace: namespaced ? namespace : undefined };
+    return { object, path: restPath({ ...ref, name }), collection: restPath(ref) };
   });
 
 async function apply(namespace: string, text: string): Promise<string[]> {
   const outcomes = [];
   for (const manifest of parseManifests(text, 'file'))
-    outcomes.push(await applyLikeKubectl(connection, manifest, { resources, namespace }));
+    outcomes.push(await applyLikeKubectl(client, manifest, { resources, namespace }));
   return outcomes;
 }
 

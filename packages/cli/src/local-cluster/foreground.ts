@@ -45,7 +45,7 @@ import { detachedVariable } from '../terminal/parent.ts';
 import { type StartRequest, digestConfig } from './request.ts';
 import { serviceSpec } from './service.ts';
 import { applyTo, createInitialObjects, retryInitialObjects } from './start-objects.ts';
-import { openKubeConnection } from '@flotilla/api-client/raw-connection';
+import { openObjectClient } from '../cluster-choice/with-client.ts';
 
 export interface UpCommandOptions extends StartRequest, Interrupts {
   readonly stateDir: string;
@@ -256,7 +256,7 @@ async function applyStartObjects(
     const { followManifestFolder } = await import('@flotilla/cluster/manifest-folder');
     await followManifestFolder({
       folder,
-      connect: () => openKubeConnection(cluster.state.privateKubeconfig),
+      connect: (limits) => openObjectClient(cluster.state.privateKubeconfig, limits),
       showPath: pathWord,
       tell,
       onProblem: (problem) => cluster.onProblem('manifests', problem),

@@ -2,10 +2,11 @@
  * Applies the objects that `flotilla up` is given. The config's `initialObjects` may be policies and quotas, so
  * `--apply` and the manifest folder are applied only once all of them exist.
  */
-import { openKubeConnection } from '@flotilla/api-client/raw-connection';
-import { OperatingError, errorMessageOf, systemClock, repeat } from '@flotilla/base';
+import { throwExplained } from '@flotilla/api-client/rest';
+import { OperatingError, errorMessageOf, repeat, systemClock } from '@flotilla/base';
 import { type Manifest, readManifests } from '@flotilla/cluster/manifests';
 import type { LocalCluster } from '@flotilla/local-cluster';
+import { openObjectClient } from '../cluster-choice/with-client.ts';
 import type { ApplyOptions } from '../objects/apply.ts';
 
 type Tell = ApplyOptions['tell'];
@@ -17,8 +18,10 @@ export async function applyTo(
 ): Promise<void> {
   if (manifests.length === 0) return;
   const { applyManifests } = await import('../objects/apply.ts');
-  const connection = await openKubeConnection(state.privateKubeconfig);
-  await applyManifests(connection, manifests, { namespace: 'default', ...options }).finally(() => connection.close());
+  const client = await openObjectClient(state.privateKubeconfig);
+  await applyManifests(client, manifests, { namespace: 'default', ...options })
+    .catch(throwExplained)
+    .finally(() => client.close());
 }
 
 /**

@@ -1,7 +1,8 @@
 /** Implements `flotilla apply`, which creates or updates the objects of a manifest. */
 import { OperatingError } from '@flotilla/base';
-import { applyLikeKubectl, discoverResources, findKind } from '@flotilla/cluster/kube';
-import type { KubeConnection } from '@flotilla/api-client/raw-connection';
+import { applyLikeKubectl, findKind } from '@flotilla/cluster/kube';
+import type { ApiClient } from '@flotilla/api-client';
+import { discoverResources, explainApiError } from '@flotilla/api-client/rest';
 import type { Manifest } from '@flotilla/cluster/manifests';
 import { qualifiedKind } from './targets.ts';
 
@@ -18,21 +19,21 @@ export interface ApplyOptions {
  * @throws OperatingError with a line for each rejected object, and the code of the first one's error
  */
 export async function applyManifests(
-  connection: KubeConnection,
+  client: ApiClient,
   manifests: readonly Manifest[],
   options: ApplyOptions,
 ): Promise<void> {
-  const resources = await discoverResources(connection);
+  const { allVersions: resources } = await discoverResources(client);
   const rejections: { readonly code: string; readonly text: string }[] = [];
   for (const batch of splitIntoBatches(manifests)) {
     const results = await Promise.allSettled(
-      batch.map((one) => applyLikeKubectl(connection, one, { ...options, resources })),
+      batch.map((one) => applyLikeKubectl(client, one, { ...options, resources })),
     );
     for (const [index, result] of results.entries()) {
       const { apiVersion, kind, name } = batch[index] as Manifest;
       if (result.status === 'rejected') {
-        const error: unknown = result.reason;
-        if (!(error instanceof OperatingError) || error.code === 'API_UNREACHABLE') throw error;
+        const error = explainApiError(result.reason);
+        if (!(error instanceof OperatingError) || error.code === 'API_UNREACHABLE') throw result.reason;
         rejections.push({ code: error.code, text: `${kind} ${name}: ${error.message}` });
       } else if (result.value !== 'skipped') {
         options.tell(`${qualifiedKind(findKind(resources, apiVersion, kind))}/${name} ${result.value}`);

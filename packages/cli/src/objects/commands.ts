@@ -2,21 +2,20 @@
  * Defines the commands that read and write objects, with their flags: `flotilla get`, `top`, `apply`, `delete`, `url`
  * and `logs`.
  */
-import { type KubeConnection, openKubeConnection } from '@flotilla/api-client/raw-connection';
+import type { ApiClient } from '@flotilla/api-client';
+import { throwExplained } from '@flotilla/api-client/rest';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { type KubeconfigChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import { type KubeFlags, withKube } from '../cluster-choice/cluster-flags.ts';
+import { openObjectClient } from '../cluster-choice/with-client.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 
-async function withConnection(
-  choice: KubeconfigChoice,
-  use: (connection: KubeConnection) => Promise<void>,
-): Promise<void> {
-  const connection = await openKubeConnection(chooseKubeconfig(choice));
+async function withObjectClient(choice: KubeconfigChoice, use: (client: ApiClient) => Promise<void>): Promise<void> {
+  const client = await openObjectClient(chooseKubeconfig(choice));
   try {
-    await use(connection);
+    await use(client).catch(throwExplained);
   } finally {
-    connection.close();
+    client.close();
   }
 }
 
@@ -31,13 +30,13 @@ export function defineGet(command: Command, { screen, env }: ProgramContext): vo
     .option('-l, --selector <labels>', 'label selector, such as app=web')
     .addOption(new Option('-o, --output <format>', 'output format').choices(['wide', 'yaml', 'json', 'name']))
     .action((args: string[], flags: GetFlags) =>
-      withConnection({ ...flags, env }, async (connection) => {
+      withObjectClient({ ...flags, env }, async (client) => {
         const { getObjects } = await import('./get.ts');
         const namespace = flags.allNamespaces ? undefined : flags.namespace;
         // Write without filtering control characters: tables are already sanitized, and JSON and YAML must keep their
         // exact values.
         const tell = (text: string): void => screen.writeRaw(`${text}\n`);
-        await getObjects(connection, args, { namespace, selector: flags.selector, output: flags.output, tell });
+        await getObjects(client, args, { namespace, selector: flags.selector, output: flags.output, tell });
       }),
     );
 }
@@ -68,8 +67,8 @@ export function defineApply(command: Command, { screen, env }: ProgramContext): 
     .action(async (flags: KubeFlags & { filename: string[] }) => {
       const manifests = await loadManifests(flags.filename);
       const { applyManifests } = await import('./apply.ts');
-      return withConnection({ ...flags, env }, (connection) =>
-        applyManifests(connection, manifests, { namespace: flags.namespace, tell: say }),
+      return withObjectClient({ ...flags, env }, (client) =>
+        applyManifests(client, manifests, { namespace: flags.namespace, tell: say }),
       );
     });
 }
@@ -85,8 +84,8 @@ export function defineDelete(command: Command, { screen, env }: ProgramContext):
     .action(async (args: string[], flags: KubeFlags & { filename?: string[]; selector?: string; all?: boolean }) => {
       const manifests = await loadManifests(flags.filename);
       const { deleteObjects } = await import('./delete.ts');
-      return withConnection({ ...flags, env }, (connection) =>
-        deleteObjects(connection, args, { ...flags, manifests, tell: say }),
+      return withObjectClient({ ...flags, env }, (client) =>
+        deleteObjects(client, args, { ...flags, manifests, tell: say }),
       );
     });
 }
@@ -94,9 +93,9 @@ export function defineDelete(command: Command, { screen, env }: ProgramContext):
 export function defineUrl(command: Command, { screen, env }: ProgramContext): void {
   const say = (line: string): void => screen.write(`${line}\n`);
   withKube(command.arguments('[name]')).action((name: string | undefined, flags: KubeFlags) =>
-    withConnection({ ...flags, env }, async (connection) => {
+    withObjectClient({ ...flags, env }, async (client) => {
       const { allUrls, formatServiceUrls } = await import('./url.ts');
-      const scope = { connection, namespace: flags.namespace };
+      const scope = { client, namespace: flags.namespace };
       say(await (name === undefined ? allUrls(scope) : formatServiceUrls(scope, name)));
     }),
   );
@@ -115,9 +114,9 @@ export function defineLogs(command: Command, { screen, env, signal }: ProgramCon
     .option('-p, --previous', "print the logs of the container's previous run")
     .option('--tail <lines>', 'number of recent lines to print')
     .action((of: string, flags: LogsFlags) =>
-      withConnection({ ...flags, env }, async (connection) => {
+      withObjectClient({ ...flags, env }, async (client) => {
         const { printLogs } = await import('./logs.ts');
-        await printLogs(connection, { ...flags, of, write: screen.writeRaw, signal });
+        await printLogs(client, { ...flags, of, write: screen.writeRaw, signal });
       }),
     );
 }

@@ -7,9 +7,10 @@ import {
   textTable,
   isJsonNumber,
 } from '@flotilla/base';
-import { type Fields, discoverResources, recordsInList, stringOrEmpty } from '@flotilla/cluster/kube';
-import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
-import { type Scope, type Target, readMetadataFields, targetPath, qualifiedKind, resolveTargets } from './targets.ts';
+import { type Fields, recordsInList, stringOrEmpty } from '@flotilla/cluster/kube';
+import type { ApiClient } from '@flotilla/api-client';
+import { discoverResources, explainApiError } from '@flotilla/api-client/rest';
+import { type Scope, type Target, readMetadataFields, qualifiedKind, resolveTargets } from './targets.ts';
 import { yamlText } from '../terminal/yaml-text.ts';
 
 const tableAccept = 'application/json;as=Table;v=v1;g=meta.k8s.io,application/json';
@@ -28,22 +29,23 @@ interface Found extends Target {
  * Prints the selected objects, even if some of them cannot be read.
  * @throws OperatingError `GET_FAILED` after printing, with the errors for the objects that could not be read
  */
-export async function getObjects(
-  connection: KubeConnection,
-  args: readonly string[],
-  options: GetOptions,
-): Promise<void> {
+export async function getObjects(client: ApiClient, args: readonly string[], options: GetOptions): Promise<void> {
   const { output, tell, ...scope } = options;
-  const targets = resolveTargets(await discoverResources(connection), args, scope);
+  const targets = resolveTargets((await discoverResources(client)).allVersions, args, scope);
   const isTable = output === undefined || output === 'wide';
   const results = await Promise.allSettled(
     targets.map(async (target): Promise<Found> => {
-      const request = { method: 'GET', path: targetPath(target), ...(isTable && { accept: tableAccept }) } as const;
-      return { ...target, body: bodyOrThrow(await connection.send(request)) as Fields };
+      const { resource, namespace, name, selector: labelSelector = '' } = target;
+      const { group, version, plural, namespaced } = resource;
+      const ref = { group, version, resource: plural, namespace: namespaced ? namespace : undefined, name };
+      const how = { query: { labelSelector }, accept: isTable ? tableAccept : undefined };
+      return { ...target, body: (await client.transport.get(ref, how)) as Fields };
     }),
   );
   const found = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []));
-  const failures = results.flatMap((result) => (result.status === 'rejected' ? errorMessageOf(result.reason) : []));
+  const failures = results.flatMap((result) =>
+    result.status === 'rejected' ? errorMessageOf(explainApiError(result.reason)) : [],
+  );
   const text = found.length === 0 ? '' : (isTable ? tablesText : objectsText)(found, targets, options);
   if (text !== '') tell(text);
   if (failures.length > 0) throw new OperatingError('GET_FAILED', [...new Set(failures)].join('\n'));

@@ -1,10 +1,11 @@
 /** Implements `flotilla logs`, which prints the log of a pod's container. */
-import { type LabelSelector, type Pod, labelSelectorText, compileLabelSelector } from '@flotilla/api';
-import { restPath, restQuery } from '@flotilla/api-client/rest';
+import { StringDecoder } from 'node:string_decoder';
+import { ApiError, type LabelSelector, type Pod, labelSelectorText, compileLabelSelector } from '@flotilla/api';
+import { discoverResources, streamPodLog } from '@flotilla/api-client/rest';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
-import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
-import { discoverResources, findResource } from '@flotilla/cluster/kube';
-import { type Target, targetPath, resolveTargets } from './targets.ts';
+import { type ApiClient, isUnreachable } from '@flotilla/api-client';
+import { findResource } from '@flotilla/cluster/kube';
+import { type Target, resolveTargets } from './targets.ts';
 
 export interface LogsOptions {
   /**
@@ -21,18 +22,19 @@ export interface LogsOptions {
   readonly signal: AbortSignal;
 }
 
-export async function printLogs(connection: KubeConnection, options: LogsOptions): Promise<void> {
+export async function printLogs(client: ApiClient, options: LogsOptions): Promise<void> {
   const { namespace, follow, previous, tail, write, signal } = options;
-  const pod = await podOf(connection, options);
+  const pod = await podOf(client, options);
   const container = options.container ?? defaultContainer(pod);
-  const path =
-    restPath({ group: '', version: 'v1', resource: 'pods', namespace, name: pod.metadata.name, subresource: 'log' }) +
-    restQuery({ container, follow, previous, tailLines: tail === '-1' ? undefined : tail });
-  const log = await connection.stream({ method: 'GET', path, accept: '*/*', signal });
+  const query = { container, follow, previous, tailLines: tail === '-1' ? undefined : tail };
+  const decoder = new StringDecoder();
   try {
-    for await (const text of log.setEncoding('utf8') as AsyncIterable<string>) write(text);
+    for await (const bytes of streamPodLog(client, { namespace, name: pod.metadata.name }, { query, signal }))
+      write(decoder.write(bytes));
+    write(decoder.end());
   } catch (cause) {
-    throw new OperatingError('API_UNREACHABLE', `the log broke off: ${errorMessageOf(cause)}`, { cause });
+    if (cause instanceof ApiError || isUnreachable(cause)) throw cause;
+    throw new OperatingError('LOG_INTERRUPTED', `the log broke off: ${errorMessageOf(cause)}`, { cause });
   }
 }
 
@@ -44,18 +46,18 @@ function defaultContainer({ metadata, spec }: Pod): string | undefined {
   return annotated ?? names[0];
 }
 
-async function podOf(connection: KubeConnection, { of, namespace }: LogsOptions): Promise<Pod> {
-  const get = async (target: Target) => bodyOrThrow(await connection.send({ method: 'GET', path: targetPath(target) }));
-  const resources = await discoverResources(connection);
+async function podOf(client: ApiClient, { of, namespace }: LogsOptions): Promise<Pod> {
+  const { allVersions: resources } = await discoverResources(client);
   const pods = findResource(resources, 'pods');
   const [target] = resolveTargets(resources, [of.includes('/') ? of : `pods/${of}`], { namespace }) as [Target];
-  if (target.resource === pods) return (await get(target)) as Pod;
-  const given = ((await get(target)) as { readonly spec?: { readonly selector?: object } }).spec?.selector ?? {};
+  const object = await client.resource(target.resource).get({ namespace, name: target.name ?? '' });
+  if (target.resource === pods) return object as Pod;
+  const given = (object as { readonly spec?: { readonly selector?: object } }).spec?.selector ?? {};
   // The selector of a Service or ReplicationController (core group) is a plain label map, so wrap it in `matchLabels`.
   const labels = target.resource.group === '' ? { matchLabels: given } : given;
   const selector = labelSelectorText(compileLabelSelector(labels as LabelSelector));
   const items = selector
-    ? ((await get({ resource: pods, namespace, selector })) as { items: readonly Pod[] }).items
+    ? ((await client.resource(pods).list({ namespace, labelSelector: selector })).items as readonly Pod[])
     : [];
   const pod =
     items.find(({ metadata, status }) => status?.phase === 'Running' && !metadata.deletionTimestamp) ?? items[0];

@@ -2,16 +2,16 @@
  * Parses kubectl's syntax for naming objects: `TYPE[,TYPE…] [NAME…]` and `TYPE/NAME…`. A TYPE may be a category, such
  * as `all`.
  */
-import { restQuery } from '@flotilla/api-client/rest';
+import type { ServedResource } from '@flotilla/api-client';
 import { OperatingError, isRecord } from '@flotilla/base';
-import { type ApiResource, type Fields, findResource, resourcePath } from '@flotilla/cluster/kube';
+import { type Fields, findResource } from '@flotilla/cluster/kube';
 
 /**
  * The objects that a request addresses: one named object or, if `name` is absent, all objects of the resource that
  * match the selector.
  */
 export interface Target extends Scope {
-  readonly resource: ApiResource;
+  readonly resource: ServedResource;
   readonly name?: string;
 }
 
@@ -27,11 +27,11 @@ export interface Scope {
  * @throws OperatingError `UNKNOWN_RESOURCE` if a type is not known
  */
 export function resolveTargets(
-  resources: readonly ApiResource[],
+  resources: readonly ServedResource[],
   args: readonly string[],
   scope: Scope,
 ): readonly Target[] {
-  const named = (resource: ApiResource, name: string): Target => {
+  const named = (resource: ServedResource, name: string): Target => {
     // Reject the names "", "." and "..", because the request's URL would then address the whole collection or the
     // namespace.
     if (/^\.{0,2}$/.test(name)) throw invalidOptionsError(`"${name}" is not a valid name`);
@@ -54,18 +54,14 @@ export function resolveTargets(
   );
 }
 
-function resourcesOf(resources: readonly ApiResource[], type: string): readonly ApiResource[] {
+function resourcesOf(resources: readonly ServedResource[], type: string): readonly ServedResource[] {
   const members = resources.filter(({ categories }) => categories.includes(type));
   const types = members.length === 0 ? [type] : members.map(({ plural, group }) => `${plural}.${group}`);
   return types.map((one) => findResource(resources, one));
 }
 
-export function targetPath(target: Target): string {
-  return resourcePath(target.resource, target) + restQuery({ labelSelector: target.selector });
-}
-
 /** Returns a resource's kind as kubectl prints it, such as `service` or `deployment.apps`. */
-export function qualifiedKind({ kind, group }: ApiResource): string {
+export function qualifiedKind({ kind, group }: ServedResource): string {
   return `${kind.toLowerCase()}${group && `.${group}`}`;
 }
 

@@ -3,8 +3,8 @@
  */
 import type { Event, Ingress, KubeObject, Service } from '@flotilla/api';
 import { ingressUrls, portUrl, serviceProblem, serviceUrls } from '@flotilla/api/urls';
-import { OperatingError, errorCodeOf, dialTcp, errorMessageOf, systemClock, timeoutSignal, poll } from '@flotilla/base';
-import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
+import { OperatingError, errorCodeOf, dialTcp, errorMessageOf, poll, systemClock, timeoutSignal } from '@flotilla/base';
+import { type ApiClient, isForbidden } from '@flotilla/api-client';
 import { ingressLine, serviceLine } from '../view/urls.ts';
 
 /**
@@ -18,7 +18,7 @@ const pollMs = 100;
 const controllerHint = 'does its controller run (`flotilla addons list`)?';
 
 interface Scope {
-  readonly connection: KubeConnection;
+  readonly client: ApiClient;
   readonly namespace: string;
 }
 
@@ -56,17 +56,16 @@ async function checkedLine(scope: Scope, stored: Ingress): Promise<string | unde
  * Service on ports other than 80 and 443. `hint` tells the user how to reach the controller. Any other Ingress is
  * returned unchanged.
  */
-async function withBalancerPorts(
-  { connection }: Scope,
-  ingress: Ingress,
-): Promise<{ ingress: Ingress; hint?: string }> {
+async function withBalancerPorts({ client }: Scope, ingress: Ingress): Promise<{ ingress: Ingress; hint?: string }> {
   const [entry] = ingress.status?.loadBalancer?.ingress ?? [];
   const ip = entry?.ip;
   if (ip?.startsWith('127.') !== true || entry?.ports !== undefined) return { ingress };
-  const answer = await connection.send({ method: 'GET', path: '/api/v1/services' });
-  // If the user may not list Services in all namespaces, use the Ingress's status unchanged.
-  if (answer.status === 403) return { ingress };
-  const served = (bodyOrThrow(answer) as { readonly items: readonly Service[] }).items
+  const services = await list<Service>({ client, namespace: '' }, 'services').catch((error: unknown) => {
+    // If the user may not list Services in all namespaces, use the Ingress's status unchanged.
+    if (isForbidden(error)) return [];
+    throw error;
+  });
+  const served = services
     .filter(({ spec }) => spec.ports?.some(({ port }) => port === 80))
     .flatMap((service) => serviceUrls(service).map((url) => new URL(url)))
     .filter(({ hostname }) => hostname === ip);
@@ -186,12 +185,12 @@ async function lastWarning(scope: Scope, { metadata }: KubeObject): Promise<stri
   return warnings.toSorted((a, b) => (a.lastTimestamp ?? '').localeCompare(b.lastTimestamp ?? '')).at(-1)?.message;
 }
 
-async function list<T>(
-  { connection, namespace }: Scope,
+/** Names the resource by a string, because the definitions of the kinds would slow down the command's start. */
+async function list<T extends KubeObject>(
+  { client, namespace }: Scope,
   resource: 'services' | 'ingresses' | 'events',
-  selector = '',
+  fieldSelector = '',
 ): Promise<readonly T[]> {
-  const group = resource === 'ingresses' ? '/apis/networking.k8s.io/v1' : '/api/v1';
-  const path = `${group}/namespaces/${encodeURIComponent(namespace)}/${resource}?fieldSelector=${encodeURIComponent(selector)}`;
-  return (bodyOrThrow(await connection.send({ method: 'GET', path })) as { readonly items: readonly T[] }).items;
+  const ref = { group: resource === 'ingresses' ? 'networking.k8s.io' : '', version: 'v1', resource, namespace };
+  return (await client.transport.list(ref, { fieldSelector })).items as readonly T[];
 }

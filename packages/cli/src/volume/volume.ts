@@ -20,7 +20,7 @@ import {
   resumeClaim,
   undeleteClaim,
 } from '@flotilla/volumes';
-import { connectionTo } from '@flotilla/api-client/raw-connection';
+import { streamPodLog, throwExplained } from '@flotilla/api-client/rest';
 import { type KubeconfigOptions, nameKey } from '@flotilla/api-client';
 import { confirmLoss } from '../terminal/ask.ts';
 import { describeClaim } from '../terminal/claim-row.ts';
@@ -217,19 +217,17 @@ export function runClean(
   write: (text: string) => void,
 ): Promise<void> {
   const { namespace, command, image, signal } = options;
-  return withVolumes(options, (context, access) => {
+  return withVolumes(options, (context) => {
     const showLog = async (pod: string): Promise<void> => {
-      const path = `/api/v1/namespaces/${namespace}/pods/${pod}/log`;
-      const connection = connectionTo(access);
-      try {
-        const decoder = new StringDecoder();
-        for await (const bytes of await connection.stream({ method: 'GET', path, accept: '*/*', signal }))
-          write(decoder.write(bytes as Buffer));
-      } finally {
-        connection.close();
-      }
+      const decoder = new StringDecoder();
+      for await (const bytes of streamPodLog(context.api, { namespace, name: pod }, { signal }))
+        write(decoder.write(bytes));
     };
-    return cleanClaim(context, claimOf(options), { command, image, showLog });
+    return cleanClaim(context, claimOf(options), {
+      command,
+      image,
+      showLog: (pod) => showLog(pod).catch(throwExplained),
+    });
   });
 }
 

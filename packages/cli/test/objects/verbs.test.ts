@@ -186,7 +186,7 @@ void t.test("flotilla delete uses background propagation, so that a Deployment's
   t.equal(await output('delete deploy web'), 'deployment.apps "web" deleted\n');
   t.strictSame(
     writes(api).map(({ method, headers, body }) => [method, headers['content-type'], body]),
-    [['DELETE', 'application/json', { propagationPolicy: 'Background' }]],
+    [['DELETE', 'application/json', { propagationPolicy: 'Background', kind: 'DeleteOptions', apiVersion: 'v1' }]],
   );
   t.strictSame(await api.keys('Deployment'), []);
 });

@@ -7,7 +7,7 @@ import { rmSync, symlinkSync } from 'node:fs';
 import { configMaps } from '@flotilla/api';
 import { createTaskGroup } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { openKubeConnection } from '@flotilla/api-client/raw-connection';
+import { openObjectClient } from '../../dist/cluster-choice/with-client.js';
 import t from 'tap';
 import { type TestApi, pod, serveApi } from '../support/api.ts';
 import { createFastClock } from '../support/clock.ts';
@@ -189,7 +189,7 @@ async function followFolder({ kubeconfig }: TestApi, steps: readonly (() => unkn
   await followManifestFolder({
     folder: `${project}/in`,
     showPath: pathWord,
-    connect: () => openKubeConnection(kubeconfig),
+    connect: (limits) => openObjectClient(kubeconfig, limits),
     clock,
     signal,
     tell: (line) => said.push(`${clock.monotonicMs() / 1000} ${line}`),

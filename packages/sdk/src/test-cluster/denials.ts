@@ -1,7 +1,6 @@
 /** Collects the calls of an operator that RBAC has denied, and has not allowed since. */
-import type { KubeObject } from '@flotilla/api';
-import { isForbidden, type withFaults } from '@flotilla/api-client';
-import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
+import { type ApiClient, isForbidden, type withFaults } from '@flotilla/api-client';
+import { ifFound, namespaces } from './requests.ts';
 
 interface Denials {
   readonly record: NonNullable<Parameters<typeof withFaults>[1]>;
@@ -9,7 +8,7 @@ interface Denials {
   list(): Promise<readonly string[]>;
 }
 
-export function trackDenials(connection: KubeConnection): Denials {
+export function trackDenials(client: ApiClient): Denials {
   const denials = new Map<string, Promise<string | undefined>>();
   return {
     record({ verb, ref }, error) {
@@ -19,7 +18,7 @@ export function trackDenials(connection: KubeConnection): Denials {
       if (!isForbidden(error) || !/ cannot \w+ resource /.test(error.message)) return;
       // A denial still counts if its namespace is deleted later.
       const judge = async (earlier: Promise<string | undefined> | undefined): Promise<string | undefined> =>
-        (await earlier) ?? (ref.namespace && (await isMissing(connection, ref.namespace)) ? undefined : error.message);
+        (await earlier) ?? (ref.namespace && (await isMissing(client, ref.namespace)) ? undefined : error.message);
       denials.set(key, judge(denials.get(key)));
     },
     list: async () => (await Promise.all(denials.values())).filter((message) => message !== undefined),
@@ -27,11 +26,10 @@ export function trackDenials(connection: KubeConnection): Denials {
 }
 
 /** Returns true if the namespace is absent or being deleted, and false if it is active or the lookup fails. */
-async function isMissing(connection: KubeConnection, namespace: string): Promise<boolean> {
-  const path = `/api/v1/namespaces/${encodeURIComponent(namespace)}`;
+async function isMissing(client: ApiClient, namespace: string): Promise<boolean> {
   try {
-    const answer = await connection.send({ method: 'GET', path });
-    return answer.status === 404 || (bodyOrThrow(answer) as KubeObject).metadata.deletionTimestamp !== undefined;
+    const found = await ifFound(client.resource(namespaces).get({ name: namespace }));
+    return !found || found.metadata.deletionTimestamp !== undefined;
   } catch {
     return false;
   }

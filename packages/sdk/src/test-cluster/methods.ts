@@ -2,12 +2,13 @@
 import { randomBytes } from 'node:crypto';
 import { type ApiClient, type ApiClientOptions, createApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
-import { type KubeConnection, connectionTo, bodyOrThrow } from '@flotilla/api-client/raw-connection';
+import { throwExplained } from '@flotilla/api-client/rest';
 import type { Cluster, TestNamespace } from './api.ts';
 import { withoutOptions } from './arguments.ts';
 import type { FailoverRequest } from './failover.ts';
 import { createOperators } from './operators.ts';
 import { pause } from './polling.ts';
+import { ifFound, namespaces, serviceAccounts } from './requests.ts';
 import { createScope } from './scope.ts';
 import { nodeKiller, refuseFaults } from './simulated-faults.ts';
 
@@ -29,20 +30,21 @@ const pollMs = 10;
 
 export function buildClusterHandle(host: ClusterHost, pods: 'simulated' | 'real'): Cluster {
   const { access, kubeconfig, snapshot, restore, failover = refuseFailover, end } = host;
-  const connection = connectionTo(access);
+  // Without a timeout, the cluster's own calls have no timer that a test's fake clock could fire.
+  const admin = createApiClient({ ...access, transport: 'rest', timeoutMs: Infinity });
   const client = createTestClient(access);
-  const scope = createScope(connection, 'default', pods);
+  const scope = createScope(admin, 'default', pods);
   // The administrator's certificate is left out because it would take precedence over the token.
   const tls = access.tls && { ca: access.tls.ca, serverName: access.tls.serverName };
   const connectWith = (token: string): ApiClient => createTestClient({ server: access.server, tls, token });
-  const operators = createOperators({ connection, apply: (...manifests) => scope.apply(...manifests), connectWith });
+  const operators = createOperators({ admin, apply: (...manifests) => scope.apply(...manifests), connectWith });
   let closing: Promise<void> | undefined;
   const closeAll = async (): Promise<void> => {
     try {
       await operators.close();
     } finally {
       client.close();
-      connection.close();
+      admin.close();
       await end();
     }
   };
@@ -53,9 +55,9 @@ export function buildClusterHandle(host: ClusterHost, pods: 'simulated' | 'real'
     kubeconfig,
     client,
     ...withoutOptions<Pick<Cluster, PlainMethod>>({
-      namespace: (name) => makeNamespace(connection, name ?? `test-${randomBytes(4).toString('hex')}`, pods),
+      namespace: (name) => makeNamespace(admin, name ?? `test-${randomBytes(4).toString('hex')}`, pods),
       runOperator: (operator) => operators.run(operator),
-      failNode: pods === 'real' ? refuseFaults : nodeKiller(connection),
+      failNode: pods === 'real' ? refuseFaults : nodeKiller(admin),
       snapshot: () => snapshot(),
       restore: (taken) => restore(taken),
       leader: (name) => failover({ type: 'leader', name }),
@@ -90,26 +92,15 @@ function refuseFailover({ type }: FailoverRequest): Promise<never> {
   return Promise.reject(new OperatingError('NOT_SUPPORTED', text));
 }
 
-async function makeNamespace(
-  connection: KubeConnection,
-  name: string,
-  pods: 'simulated' | 'real',
-): Promise<TestNamespace> {
-  const path = `/api/v1/namespaces/${encodeURIComponent(name)}`;
-  const body = { type: 'application/json', value: { apiVersion: 'v1', kind: 'Namespace', metadata: { name } } };
-  bodyOrThrow(await connection.send({ method: 'POST', path: '/api/v1/namespaces', body }));
-  const isThere = async (at: string): Promise<boolean> => {
-    const answer = await connection.send({ method: 'GET', path: at });
-    if (answer.status === 404) return false;
-    bodyOrThrow(answer);
-    return true;
-  };
+async function makeNamespace(client: ApiClient, name: string, pods: 'simulated' | 'real'): Promise<TestNamespace> {
+  const all = client.resource(namespaces);
+  await all.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } }).catch(throwExplained);
   // Pods are rejected until the namespace has its default ServiceAccount.
-  while (!(await isThere(`${path}/serviceaccounts/default`))) await pause(pollMs);
+  while (!(await ifFound(client.resource(serviceAccounts).get({ namespace: name, name: 'default' }))))
+    await pause(pollMs);
   const remove = async (): Promise<void> => {
-    const answer = await connection.send({ method: 'DELETE', path });
-    if (answer.status !== 404) bodyOrThrow(answer);
-    while (await isThere(path)) await pause(pollMs);
+    await ifFound(all.delete({ name }));
+    while (await ifFound(all.get({ name }))) await pause(pollMs);
   };
-  return { ...createScope(connection, name, pods), delete: remove, [Symbol.asyncDispose]: remove };
+  return { ...createScope(client, name, pods), delete: remove, [Symbol.asyncDispose]: remove };
 }

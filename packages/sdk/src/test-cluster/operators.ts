@@ -5,16 +5,17 @@
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net';
 import type { KubeObject } from '@flotilla/api';
-import { type ApiClient, isNotFound, withFaults } from '@flotilla/api-client';
+import { type ApiClient, isAlreadyExists, isNotFound, withFaults } from '@flotilla/api-client';
 import { type ControllerDefinition, operatorManifests, runController } from '@flotilla/api-client/controller';
-import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
+import { throwExplained } from '@flotilla/api-client/rest';
 import { OperatingError, joinSockets } from '@flotilla/base';
 import type { OperatorReplica, Scope } from './api.ts';
 import { trackDenials } from './denials.ts';
 import { pollUntil } from './polling.ts';
+import { namespaces as namespaceKind, serviceAccounts } from './requests.ts';
 
 interface OperatorHost {
-  readonly connection: KubeConnection;
+  readonly admin: ApiClient;
   readonly apply: Scope['apply'];
   readonly connectWith: (token: string) => ApiClient;
 }
@@ -47,10 +48,10 @@ export function createOperators(host: OperatorHost): Operators {
       proxies.set(key, starting);
       const proxy = await starting;
       const manifests = operatorManifests(operator, { image: name, webhookUrl: proxy.url });
-      for (const one of new Set([leaseNamespace, ...namespaces])) await ensureNamespace(host.connection, one);
+      for (const one of new Set([leaseNamespace, ...namespaces])) await ensureNamespace(host.admin, one);
       await host.apply(...manifests.filter(({ kind }) => kind !== 'Deployment' && kind !== 'Namespace'));
       const client = await connectAsAccount(host, { namespace: leaseNamespace, name });
-      const { ready, ...started } = startReplica(operator, { own: client, proxy, connection: host.connection });
+      const { ready, ...started } = startReplica(operator, { own: client, proxy, admin: host.admin });
       const replica: OperatorReplica = { ...started, stop: () => (running.delete(replica), started.stop()) };
       running.add(replica);
       await ready.catch(async (error: unknown) => {
@@ -68,18 +69,20 @@ export function createOperators(host: OperatorHost): Operators {
 }
 
 /** An apply would remove the labels that the test has applied to an existing namespace. */
-async function ensureNamespace(connection: KubeConnection, name: string): Promise<void> {
-  const body = { type: 'application/json', value: { apiVersion: 'v1', kind: 'Namespace', metadata: { name } } };
-  const answer = await connection.send({ method: 'POST', path: '/api/v1/namespaces', body });
-  if (answer.status !== 409) bodyOrThrow(answer);
+async function ensureNamespace(admin: ApiClient, name: string): Promise<void> {
+  await admin
+    .resource(namespaceKind)
+    .create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } })
+    .catch((error: unknown) => isAlreadyExists(error) || throwExplained(error));
 }
 
 /** Returns a client of the ServiceAccount, once the authorizer has seen its roles. */
 async function connectAsAccount(host: OperatorHost, account: { readonly namespace: string; readonly name: string }) {
-  const path = `/api/v1/namespaces/${account.namespace}/serviceaccounts/${account.name}/token`;
-  const value = { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenRequest', spec: { expirationSeconds: 86_400 } };
-  const answer = await host.connection.send({ method: 'POST', path, body: { type: 'application/json', value } });
-  const client = host.connectWith((bodyOrThrow(answer) as { status: { token: string } }).status.token);
+  const spec = { expirationSeconds: 86_400 };
+  const request = { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenRequest', metadata: account, spec };
+  const tokens = host.admin.resource(serviceAccounts).subresource('token');
+  const answer = await tokens.create(account, request).catch(throwExplained);
+  const client = host.connectWith((answer as { status: { token: string } }).status.token);
   const mayRead = (): Promise<boolean> =>
     client
       .resource(leases)
@@ -89,17 +92,14 @@ async function connectAsAccount(host: OperatorHost, account: { readonly namespac
   return client;
 }
 
-interface ReplicaHost extends Pick<OperatorHost, 'connection'> {
+interface ReplicaHost extends Pick<OperatorHost, 'admin'> {
   /** The client of the ServiceAccount. */
   readonly own: ApiClient;
   readonly proxy: WebhookProxy;
 }
 
-function startReplica<T extends KubeObject>(
-  operator: ControllerDefinition<T>,
-  { own, proxy, connection }: ReplicaHost,
-) {
-  const denials = trackDenials(connection);
+function startReplica<T extends KubeObject>(operator: ControllerDefinition<T>, { own, proxy, admin }: ReplicaHost) {
+  const denials = trackDenials(admin);
   const { client, clock, ...faults } = withFaults(own, denials.record);
   const endings = new Set<() => void>();
   const tracked =

@@ -7,33 +7,33 @@ import { OperatingError, isRecord, stringifyExactJson } from '@flotilla/base';
 import {
   type Fields,
   applyLikeKubectl,
-  discoverResources,
   findResource,
   inApplyOrder,
   recordsInList,
-  resourcePath,
   stringOrEmpty,
 } from '@flotilla/cluster/kube';
-import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
+import type { ApiClient, ResourceType } from '@flotilla/api-client';
+import { discoverResources, explainApiError, streamPodLog, throwExplained } from '@flotilla/api-client/rest';
 import { type Manifest, parseManifests, readManifests } from '@flotilla/cluster/manifests';
 import type { Scope } from './api.ts';
 import { parseReadyArguments, withoutOptions } from './arguments.ts';
 import { defaultTimeoutMs, monotonicMs, pause, pollMs } from './polling.ts';
+import { definitions, events as eventKind, ifFound, pods as podKind } from './requests.ts';
 import { podBreaker, refuseFaults } from './simulated-faults.ts';
 
-export function createScope(connection: KubeConnection, namespace: string, pods: 'simulated' | 'real'): Scope {
+export function createScope(client: ApiClient, namespace: string, pods: 'simulated' | 'real'): Scope {
   return {
     name: namespace,
     async apply(...manifests) {
-      for (const manifest of inApplyOrder(manifests.flatMap(readAll))) await applyOne(connection, manifest, namespace);
+      for (const manifest of inApplyOrder(manifests.flatMap(readAll))) await applyOne(client, manifest, namespace);
     },
     async ready(...given) {
       const { names, timeoutMs } = parseReadyArguments(given);
       const deadlineMs = monotonicMs() + timeoutMs;
-      for (const name of names) await untilReady(connection, { name, namespace, deadlineMs, timeoutMs });
+      for (const name of names) await untilReady(client, { name, namespace, deadlineMs, timeoutMs });
     },
-    failPods: pods === 'real' ? refuseFaults : withoutOptions({ failPods: podBreaker(connection, namespace) }).failPods,
-    ...withoutOptions({ report: () => reportOf(connection, namespace) }),
+    failPods: pods === 'real' ? refuseFaults : withoutOptions({ failPods: podBreaker(client, namespace) }).failPods,
+    ...withoutOptions({ report: () => reportOf(client, namespace) }),
   };
 }
 
@@ -43,21 +43,24 @@ function readAll(manifest: string | object): readonly Manifest[] {
   return readManifests(manifest);
 }
 
-async function applyOne(connection: KubeConnection, manifest: Manifest, namespace: string): Promise<void> {
-  const resources = await discoverResources(connection);
-  await applyLikeKubectl(connection, manifest, { resources, namespace });
-  if (manifest.kind === 'CustomResourceDefinition') await untilServed(connection, manifest.object);
+const listResources = (client: ApiClient) =>
+  discoverResources(client).then(({ allVersions }) => allVersions, throwExplained);
+
+async function applyOne(client: ApiClient, manifest: Manifest, namespace: string): Promise<void> {
+  const resources = await listResources(client);
+  await applyLikeKubectl(client, manifest, { resources, namespace }).catch(throwExplained);
+  if (manifest.kind === 'CustomResourceDefinition') await untilServed(client, manifest.object);
 }
 
 /**
  * Waits until API discovery lists the kind that a CustomResourceDefinition defines, so that the caller can use the kind
  * right after applying the definition.
  */
-async function untilServed(connection: KubeConnection, { spec }: Fields): Promise<void> {
+async function untilServed(client: ApiClient, { spec }: Fields): Promise<void> {
   const { group, names } = isRecord(spec) ? spec : {};
   const kind = isRecord(names) ? names['kind'] : undefined;
   const deadlineMs = monotonicMs() + defaultTimeoutMs;
-  while (!(await discoverResources(connection)).some((one) => one.group === group && one.kind === kind)) {
+  while (!(await listResources(client)).some((one) => one.group === group && one.kind === kind)) {
     if (monotonicMs() > deadlineMs) {
       const seconds = defaultTimeoutMs / 1000;
       throw new OperatingError(
@@ -82,27 +85,22 @@ interface Awaited {
  * @throws OperatingError `NOT_READY` if the object fails or the deadline passes. The message gives the reason and a
  *   report on the namespace.
  */
-async function untilReady(
-  connection: KubeConnection,
-  { name: of, namespace, deadlineMs, timeoutMs }: Awaited,
-): Promise<void> {
+async function untilReady(client: ApiClient, { name: of, namespace, deadlineMs, timeoutMs }: Awaited): Promise<void> {
   const [word = '', name] = of.split('/');
   if (name === undefined)
     throw new OperatingError('INVALID_NAME', `"${of}" is not RESOURCE/NAME, such as deployment/web`);
-  const resource = findResource(await discoverResources(connection), word);
-  const path = resourcePath(resource, { name, namespace });
-  const definition = `/apis/apiextensions.k8s.io/v1/customresourcedefinitions/${resource.plural}.${resource.group}`;
+  const resource = findResource(await listResources(client), word);
+  const definition = { name: `${resource.plural}.${resource.group}` };
   const isCustom =
-    resource.group.includes('.') && (await connection.send({ method: 'GET', path: definition })).status !== 404;
+    resource.group.includes('.') && (await ifFound(client.resource(definitions).get(definition))) !== undefined;
   const assess = isCustom ? assessCustomReadiness : assessReadiness;
   for (;;) {
-    const answer = await connection.send({ method: 'GET', path });
-    const object = answer.status === 404 ? undefined : bodyOrThrow(answer);
+    const object = await ifFound(client.resource(resource).get({ name, namespace }));
     const found: Readiness = isRecord(object) ? assess(object) : { state: 'waiting', why: 'it does not exist' };
     if (found.state === 'ready') return;
     if (found.state === 'failed' || monotonicMs() >= deadlineMs) {
       const when = found.state === 'failed' ? 'will not be ready' : `is not ready after ${timeoutMs / 1000} s`;
-      const details = await reportOf(connection, namespace);
+      const details = await reportOf(client, namespace);
       throw new OperatingError('NOT_READY', `${of} in namespace ${namespace} ${when}: ${found.why}\n${details}`);
     }
     await pause(pollMs);
@@ -113,14 +111,10 @@ async function untilReady(
  * Returns a text report for debugging a namespace: the readiness of each pod, the Events, and the last lines of the
  * container logs.
  */
-async function reportOf(connection: KubeConnection, namespace: string): Promise<string> {
-  const items = async (resource: string): Promise<readonly Fields[]> => {
-    const list = bodyOrThrow(
-      await connection.send({ method: 'GET', path: `/api/v1/namespaces/${namespace}/${resource}` }),
-    );
-    return isRecord(list) ? recordsInList(list['items']) : [];
-  };
-  const [pods, events] = await Promise.all([items('pods'), items('events')]);
+async function reportOf(client: ApiClient, namespace: string): Promise<string> {
+  const items = async (type: ResourceType): Promise<readonly Fields[]> =>
+    recordsInList((await client.resource(type).list({ namespace }).catch(throwExplained)).items);
+  const [pods, events] = await Promise.all([items(podKind), items(eventKind)]);
   const podLines = pods.map((pod) => {
     const found = assessReadiness({ ...pod, kind: 'Pod' });
     return `  pod ${nameOf(pod)}: ${found.state === 'ready' ? 'ready' : found.why}`;
@@ -133,7 +127,7 @@ async function reportOf(connection: KubeConnection, namespace: string): Promise<
       return `  ${stringOrEmpty(event['type'])} ${subject} ${stringOrEmpty(event['reason'])}: ${stringOrEmpty(event['message'])}`;
     });
   const logs = await Promise.all(
-    pods.flatMap((pod) => logSources(pod)).map((source) => logOf(connection, namespace, source)),
+    pods.flatMap((pod) => logSources(pod)).map((source) => logOf(client, namespace, source)),
   );
   const sections = [
     { title: 'Pods', lines: podLines },
@@ -167,20 +161,20 @@ function logSources(object: Fields): readonly LogSource[] {
  * no log.
  */
 async function logOf(
-  connection: KubeConnection,
+  client: ApiClient,
   namespace: string,
   { pod, container, label }: LogSource,
 ): Promise<readonly string[]> {
-  const path = `/api/v1/namespaces/${namespace}/pods/${pod}/log?container=${container}&tailLines=20`;
+  const query = { container, tailLines: '20' };
   try {
     let text = '';
-    for await (const bytes of await connection.stream({ method: 'GET', path, accept: '*/*' })) text += String(bytes);
+    for await (const bytes of streamPodLog(client, { namespace, name: pod }, { query })) text += String(bytes);
     const lines = text.split('\n').filter((line) => line !== '');
     return lines.map((line) => `  ${label}: ${line}`);
   } catch (error) {
     // There is no log if the node is simulated or the pod has not started. The report already shows the pod's state in
     // an earlier section.
-    if (error instanceof OperatingError) return [];
+    if (explainApiError(error) instanceof OperatingError) return [];
     throw error;
   }
 }

@@ -2,22 +2,14 @@
  * Implements `flotilla compose logs` and the log output of `compose up`. The logs of many containers are merged, and
  * each line is prefixed with its replica's name.
  */
-import { PassThrough, type Readable } from 'node:stream';
+import { PassThrough, Readable } from 'node:stream';
 import { type Pod, dockerOptionsOf, isFinished, replicaLogParameter, timestamp } from '@flotilla/api';
-import { restQuery } from '@flotilla/api-client/rest';
-import {
-  OperatingError,
-  durationMs,
-  errorCodeOf,
-  errorMessageOf,
-  readLogLines,
-  systemClock,
-  within,
-} from '@flotilla/base';
+import { createRestClient, isNotFound } from '@flotilla/api-client';
+import { explainApiError, streamPodLog } from '@flotilla/api-client/rest';
+import { OperatingError, durationMs, errorMessageOf, readLogLines, systemClock, within } from '@flotilla/base';
 import { type FollowedState, type ProjectState, followState, readState } from '../project/cluster/project-state.ts';
 import { type ServiceReplica, listReplicasOf } from '../project/cluster/replicas.ts';
 import { withLogReader } from '../project/cluster/inert-pods.ts';
-import { connectionTo } from '@flotilla/api-client/raw-connection';
 import { runInPod } from './container/exec.ts';
 import { isDryRun } from './session/dry-run.ts';
 import type { Invocation } from './session/load.ts';
@@ -218,18 +210,16 @@ function logPrinter(
   }
   return async ({ label, pod, replicaId }, tail) => {
     const { signal } = session.group;
-    const connection = connectionTo(session.access);
-    const search = restQuery({
-      ...query,
-      tailLines: tail === 'all' ? undefined : tail,
-      [replicaLogParameter]: replicaId,
-    });
-    const path = `/api/v1/namespaces/${session.namespace}/pods/${pod.metadata.name}/log${search}`;
+    const client = createRestClient(session.access);
+    const search = { ...query, tailLines: tail === 'all' ? undefined : tail, [replicaLogParameter]: replicaId };
     try {
       const isAttached = flags.attaches && dockerOptionsOf(pod).keepsNoLog;
       const input = isAttached
         ? attachedOutput(session, pod)
-        : await connection.stream({ method: 'GET', path, accept: '*/*', signal });
+        : Readable.from(
+            streamPodLog(client, { namespace: session.namespace, name: pod.metadata.name }, { query: search, signal }),
+            { objectMode: false },
+          );
       for await (const { text: stamped } of readLogLines(input)) {
         const [stamp = ''] = (untilMs !== undefined && /^\d{4}-\S+ /.exec(stamped)) || [];
         if (untilMs !== undefined && Date.parse(stamp.trim()) > untilMs) break;
@@ -237,10 +227,10 @@ function logPrinter(
         for (const line of text.replace(/\r$/, '').split('\r')) session.print(prefixOf(label) + line);
       }
     } catch (error) {
-      if (!signal.aborted && errorCodeOf(error) !== 'NotFound')
-        session.report(`warning: the log of ${label}: ${errorMessageOf(error)}`);
+      if (!signal.aborted && !isNotFound(error))
+        session.report(`warning: the log of ${label}: ${errorMessageOf(explainApiError(error))}`);
     } finally {
-      connection.close();
+      client.close();
     }
   };
 }

@@ -4,11 +4,11 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { KubeObject } from '@flotilla/api';
-import { type KubeConnection, type KubeResponse, bodyOrThrow } from '@flotilla/api-client/raw-connection';
+import { type ApiClient, type ResourceClient, isConflict } from '@flotilla/api-client';
 import { type JsonObject, isRecord } from '@flotilla/base';
-import { findKind, resourcePath } from './discovery.ts';
+import { findKind } from './resource-names.ts';
 import type { Manifest } from './manifests.ts';
-import { type ApplyOptions, serverSideApply } from './server-side-apply.ts';
+import { type ApplyOptions, readStored, serverSideApply } from './server-side-apply.ts';
 
 export interface KubectlApplyOptions extends Omit<ApplyOptions, 'fieldManager'> {
   /** If true, an existing object is left as it is. */
@@ -21,39 +21,37 @@ const fieldManager = 'kubectl';
 /** A controller may write the object between the read and the takeover. */
 const maxTakeoverAttempts = 10;
 
-/** @throws OperatingError with the server's message if a request is rejected */
+/** @throws ApiError if a request is rejected */
 export async function applyLikeKubectl(
-  connection: KubeConnection,
+  client: ApiClient,
   manifest: Manifest,
   options: KubectlApplyOptions,
 ): Promise<ApplyOutcome> {
-  const { apiVersion, kind, name, namespace = options.namespace } = manifest;
-  const path = resourcePath(findKind(options.resources, apiVersion, kind), { name, namespace });
-  const apply = (object: JsonObject): Promise<unknown> =>
-    serverSideApply(connection, { ...manifest, object }, { ...options, fieldManager });
+  const objects = client.resource(findKind(options.resources, manifest.apiVersion, manifest.kind));
+  const apply = (object: JsonObject): Promise<KubeObject> =>
+    serverSideApply(client, { ...manifest, object }, { ...options, fieldManager });
   for (let attempt = 1; ; attempt++) {
-    const found = await connection.send({ method: 'GET', path });
-    if (found.status === 404) return await apply(manifest.object).then(() => 'created');
-    const before = bodyOrThrow(found) as KubeObject;
+    const before = await readStored(client, manifest, options);
+    if (!before) return await apply(manifest.object).then(() => 'created');
     if (options.onlyCreates) return 'skipped';
-    const takeover = await takeOverFields(connection, path, before);
-    if (takeover.status === 409 && attempt < maxTakeoverAttempts) continue;
-    const current = bodyOrThrow(takeover) as KubeObject;
-    const after = (await apply(followVersion(manifest.object, { before, current }))) as KubeObject;
+    const current = await takeOverFields(objects, before).catch((error: unknown) => {
+      if (!isConflict(error) || attempt >= maxTakeoverAttempts) throw error;
+    });
+    if (!current) continue;
+    const after = await apply(followVersion(manifest.object, { before, current }));
     return isDeepStrictEqual(appliedPart(before, manifest), appliedPart(after, manifest)) ? 'unchanged' : 'configured';
   }
 }
 
-/** Gives our field manager the fields of earlier applies that were not server-side. Returns the object's response. */
-async function takeOverFields(connection: KubeConnection, path: string, live: KubeObject): Promise<KubeResponse> {
+/** Gives our field manager the fields of earlier applies that were not server-side. Returns the object. */
+async function takeOverFields(objects: ResourceClient<KubeObject>, live: KubeObject): Promise<KubeObject> {
   const { managedFields: entries = [], resourceVersion } = live.metadata;
-  const unchanged = { status: 200, body: live };
-  if (entries.every(({ operation, subresource }) => operation === 'Apply' || subresource)) return unchanged;
+  if (entries.every(({ operation, subresource }) => operation === 'Apply' || subresource)) return live;
   // Most applies end above, and need not load the package of the API.
   const managedFields = (await import('./earlier-applies.ts')).takeOverEarlierApplies(live, fieldManager);
-  if (!managedFields) return unchanged;
-  const body = { type: 'application/merge-patch+json', value: { metadata: { managedFields, resourceVersion } } };
-  return await connection.send({ method: 'PATCH', path: `${path}?fieldManager=${fieldManager}`, body });
+  if (!managedFields) return live;
+  const body = { metadata: { managedFields, resourceVersion } };
+  return await objects.patch(live.metadata, { type: 'application/merge-patch+json', body }, { fieldManager });
 }
 
 /** A manifest's `resourceVersion` is a precondition, which our own takeover must not break. */

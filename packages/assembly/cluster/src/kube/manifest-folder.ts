@@ -7,9 +7,9 @@
  */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Clock, errorMessageOf, timeoutSignal, repeat } from '@flotilla/base';
-import type { KubeConnection } from '@flotilla/api-client/raw-connection';
-import { discoverResources } from './discovery.ts';
+import { type Clock, errorMessageOf, repeat } from '@flotilla/base';
+import type { ApiClient } from '@flotilla/api-client';
+import { discoverResources, explainApiError } from '@flotilla/api-client/rest';
 import { isManifestName } from './manifest-files.ts';
 import { type Manifest, readManifests } from './manifests.ts';
 import { applyUnlessOutdated } from './newest-manifest.ts';
@@ -18,10 +18,10 @@ import { inApplyOrder, serverSideApply } from './server-side-apply.ts';
 export interface ManifestFolderOptions {
   readonly folder: string;
   /**
-   * Opens a connection to the API server. It is called for each batch of files, so that renewed certificates are picked
+   * Creates a client of the API server. It is called for each batch of files, so that renewed certificates are picked
    * up.
    */
-  readonly connect: () => KubeConnection | Promise<KubeConnection>;
+  readonly connect: (limits: { readonly timeoutMs: number }) => ApiClient | Promise<ApiClient>;
   /**
    * This machine's name. Set it if several servers apply their folders to the same cluster. If their files differ for
    * an object, the newest file then wins.
@@ -75,7 +75,7 @@ export async function followManifestFolder(options: ManifestFolderOptions): Prom
       const [first, ...others] = files.flatMap(({ problem, attempts }) => (attempts > 1 && problem) || []);
       onProblem(others.length > 0 ? `${first} (and ${others.length} more)` : first);
     } catch (error) {
-      onProblem(`the manifests in ${showPath(folder)} can't be applied: ${errorMessageOf(error)}`);
+      onProblem(`the manifests in ${showPath(folder)} can't be applied: ${errorMessageOf(explainApiError(error))}`);
     }
   };
   await repeat(round, { clock, signal, periodMs: pollMs });
@@ -105,17 +105,14 @@ async function filesIn(folder: string): Promise<readonly ManifestFile[]> {
 }
 
 async function applyFiles(files: readonly ManifestFile[], options: ManifestFolderOptions): Promise<void> {
-  const { server, clock, showPath = String } = options;
+  const { server, clock, signal, showPath = String } = options;
   const fileOf = new Map(files.flatMap((file) => pendingOf(file).map((manifest) => [manifest, file] as const)));
-  const opened = await options.connect();
-  const connection: KubeConnection = {
-    ...opened,
-    send: (request) =>
-      opened.send({ ...request, signal: AbortSignal.any([options.signal, timeoutSignal(requestTimeoutMs)]) }),
-  };
+  const client = await options.connect({ timeoutMs: requestTimeoutMs });
+  const close = (): void => client.close();
+  signal.addEventListener('abort', close);
   try {
     const how = {
-      resources: await discoverResources(connection),
+      resources: (await discoverResources(client, { signal })).allVersions,
       namespace: 'default',
       fieldManager: 'flotilla-manifests',
     };
@@ -123,18 +120,19 @@ async function applyFiles(files: readonly ManifestFile[], options: ManifestFolde
       const file = fileOf.get(manifest) as ManifestFile;
       const applying =
         server === undefined
-          ? serverSideApply(connection, manifest, how)
+          ? serverSideApply(client, manifest, how)
           : stat(file.path).then(({ mtimeMs: modifiedMs }) =>
-              applyUnlessOutdated(connection, manifest, { ...how, server, modifiedMs, nowMs: clock.wallMs() }),
+              applyUnlessOutdated(client, manifest, { ...how, server, modifiedMs, nowMs: clock.wallMs() }),
             );
       await applying.then(
         () => file.pending?.delete(manifest),
         (error: unknown) =>
-          (file.problem ??= `${showPath(file.path)}: ${manifest.kind} ${manifest.name}: ${errorMessageOf(error)}`),
+          (file.problem ??= `${showPath(file.path)}: ${manifest.kind} ${manifest.name}: ${errorMessageOf(explainApiError(error))}`),
       );
     }
   } finally {
-    connection.close();
+    signal.removeEventListener('abort', close);
+    close();
   }
 }
 

@@ -6,10 +6,9 @@
 import { createHash } from 'node:crypto';
 import type { Annotation } from '@flotilla/api';
 import { type JsonObject, OperatingError, isRecord, stringifyExactJson } from '@flotilla/base';
-import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
-import { findKind, resourcePath } from './discovery.ts';
+import type { ApiClient } from '@flotilla/api-client';
 import type { Manifest } from './manifests.ts';
-import { type ApplyOptions, serverSideApply } from './server-side-apply.ts';
+import { type ApplyOptions, readStored, serverSideApply } from './server-side-apply.ts';
 
 /** The annotation that records which file an object was applied from. Its value has the form `SERVER TIME DIGEST`. */
 const sourceAnnotation = 'flotilla.dev/manifest-source' satisfies Annotation<{
@@ -51,18 +50,16 @@ interface SharedApplyOptions extends ApplyOptions, Omit<ManifestSource, 'digest'
 /**
  * Applies a manifest unless another server has applied a newer, different version of the object. Errors from the API
  * server are rethrown.
- * @throws OperatingError `MANIFEST_OUTDATED` if a newer version was applied, or `Conflict` if the object changes
- *   concurrently
+ * @throws OperatingError `MANIFEST_OUTDATED` if a newer version was applied
+ * @throws ApiError `Conflict` if the object changes concurrently
  */
 export async function applyUnlessOutdated(
-  connection: KubeConnection,
+  client: ApiClient,
   manifest: Manifest,
   options: SharedApplyOptions,
 ): Promise<void> {
-  const { apiVersion, kind, name, namespace = options.namespace, object } = manifest;
-  const path = resourcePath(findKind(options.resources, apiVersion, kind), { name, namespace });
-  const answer = await connection.send({ method: 'GET', path });
-  const present = fieldsAt(answer.status === 404 ? {} : bodyOrThrow(answer), 'metadata');
+  const { object } = manifest;
+  const present = fieldsAt(await readStored(client, manifest, options), 'metadata');
   const digest = createHash('sha256').update(stringifyExactJson(object)).digest('hex').slice(0, 16);
   const own = { server: options.server, modifiedMs: Math.floor(options.modifiedMs), digest };
   const source = chooseSource(own, parseSource(fieldsAt(present, 'annotations')[sourceAnnotation]), options.nowMs);
@@ -73,7 +70,7 @@ export async function applyUnlessOutdated(
   const metadata = fieldsAt(object, 'metadata');
   const annotations = { ...fieldsAt(metadata, 'annotations'), [sourceAnnotation]: formatSource(source) };
   const marked = { ...object, metadata: { ...metadata, annotations, resourceVersion: present['resourceVersion'] } };
-  await serverSideApply(connection, { ...manifest, object: marked }, options);
+  await serverSideApply(client, { ...manifest, object: marked }, options);
 }
 
 function fieldsAt(parent: unknown, key: string): JsonObject {

@@ -1,8 +1,9 @@
 /**
  * Applies manifests with server-side apply, so that a field removed from a manifest is also removed from its object.
  */
-import { type KubeConnection, bodyOrThrow } from '@flotilla/api-client/raw-connection';
-import { type ApiResource, findKind, resourcePath } from './discovery.ts';
+import type { KubeObject } from '@flotilla/api';
+import { type ApiClient, type ServedResource, isNotFound } from '@flotilla/api-client';
+import { findKind } from './resource-names.ts';
 import type { Manifest } from './manifests.ts';
 
 /** The kinds that other objects depend on. They are applied first, in this order. */
@@ -18,7 +19,7 @@ export function inApplyOrder(manifests: readonly Manifest[]): readonly Manifest[
 }
 
 export interface ApplyOptions {
-  readonly resources: readonly ApiResource[];
+  readonly resources: readonly ServedResource[];
   /** The default namespace for a manifest that does not specify one. */
   readonly namespace: string;
   readonly fieldManager: string;
@@ -27,16 +28,31 @@ export interface ApplyOptions {
 /**
  * Applies one manifest with server-side apply, forcing ownership of fields that conflict with other field managers.
  * @returns the stored object
- * @throws OperatingError with the server's message if the request is rejected
+ * @throws ApiError if the request is rejected
  */
 export async function serverSideApply(
-  connection: KubeConnection,
+  client: ApiClient,
   manifest: Manifest,
   options: ApplyOptions,
-): Promise<unknown> {
+): Promise<KubeObject> {
   const { apiVersion, kind, name, namespace = options.namespace, object } = manifest;
-  const at = resourcePath(findKind(options.resources, apiVersion, kind), { name, namespace });
-  const path = `${at}?fieldManager=${options.fieldManager}&force=true&fieldValidation=Strict`;
-  const body = { type: 'application/apply-patch+yaml', value: object };
-  return bodyOrThrow(await connection.send({ method: 'PATCH', path, body }));
+  const patch = { type: 'application/apply-patch+yaml', body: object, force: true } as const;
+  return await client
+    .resource(findKind(options.resources, apiVersion, kind))
+    .patch({ name, namespace }, patch, { fieldManager: options.fieldManager, fieldValidation: 'Strict' });
+}
+
+/** Returns the stored object of a manifest, or undefined if there is none. */
+export async function readStored(
+  client: ApiClient,
+  manifest: Manifest,
+  options: Omit<ApplyOptions, 'fieldManager'>,
+): Promise<KubeObject | undefined> {
+  const { apiVersion, kind, name, namespace = options.namespace } = manifest;
+  try {
+    return await client.resource(findKind(options.resources, apiVersion, kind)).get({ name, namespace });
+  } catch (error) {
+    if (isNotFound(error)) return undefined;
+    throw error;
+  }
 }

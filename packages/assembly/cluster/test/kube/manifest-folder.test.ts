@@ -51,7 +51,7 @@ void t.test('readManifests names the file and gives one line for each problem', 
 async function follow(t: Test, more: { server?: string } = {}) {
   const [folder, bench, clock, ending] = [
     createDirectory(t),
-    createKubeBench(),
+    await createKubeBench(t),
     createManualClock(),
     new AbortController(),
   ];
@@ -61,7 +61,8 @@ async function follow(t: Test, more: { server?: string } = {}) {
     folder,
     connect() {
       connections.opened++;
-      return { ...bench.connection, close: () => void connections.closed++ };
+      const client = bench.connect();
+      return { ...client, close: () => (connections.closed++, client.close()) };
     },
     showPath: (path) => path.replace(folder, '.'),
     tell: (line) => void lines.push(line),

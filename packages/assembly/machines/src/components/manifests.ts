@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { createTaskGroup, endAll, repeat } from '@flotilla/base';
 import { type Component, requireProvided } from '@flotilla/cluster';
-import { connectionTo } from '@flotilla/api-client/raw-connection';
+import { createRestClient } from '@flotilla/api-client';
 import { followManifestFolder } from '@flotilla/cluster/manifest-folder';
 import { startNetworkReport } from '@flotilla/network';
 import { configReport } from '../config/agreement.ts';
@@ -38,7 +38,7 @@ export const manifests: Component<ManifestsOptions> = {
     group.run('manifests', async (signal) => {
       await repeat(() => (isWanted() ? 'stop' : undefined), { clock, signal, periodMs: missingFolderPollMs });
       const tell = (result: string): void => logger.info('applied a manifest file', { result });
-      const connect = () => connectionTo(admin.access);
+      const connect = (limits: object) => createRestClient({ ...admin.access, ...limits });
       await followManifestFolder({ folder, connect, server: nodeName, tell, onProblem, clock, signal });
     });
     return Promise.resolve({

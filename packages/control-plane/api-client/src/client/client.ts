@@ -178,7 +178,10 @@ export interface ApiClientOptions extends RestOnlyOptions {
   readonly onCall?: CallObserver | undefined;
 }
 
-/** Creates a client that speaks only REST, for a command that should not spend its time on loading gRPC. */
+/**
+ * Creates a client that speaks only REST, for a command that should not spend its time on loading gRPC. Without `tls`,
+ * the system's certificate authorities verify the server.
+ */
 export function createRestClient(options: Omit<ApiClientOptions, 'transport'>): ApiClient {
   return retryingClient(checkOptions(options).openRest(), options);
 }
@@ -199,8 +202,6 @@ export function checkOptions(options: Omit<ApiClientOptions, 'transport'>): Chec
     throw new OperatingError('INVALID_SERVER', `the API server's address must be https://host:port, not "${server}"`);
   }
   const tls = url.protocol === 'https:' ? options.tls : undefined;
-  if (url.protocol === 'https:' && !tls)
-    throw new OperatingError('INVALID_SERVER', `${server} needs a certificate authority to verify it`);
   const metadata = impersonatedUser === undefined ? undefined : { 'impersonate-user': impersonatedUser };
   const headers = { ...options.headers, ...metadata };
   const openRest = (): Transport => restTransport({ ...options, headers, tls, userAgent, timeoutMs });

@@ -41,6 +41,8 @@ export function createRenewableClient(options: ApiClientOptions): RenewableClien
 function transportOf(options: ApiClientOptions): Transport {
   const { transport = 'auto', grpcEngine: engine = 'grpc-js', token } = options;
   const { url, tls, metadata, timeoutMs, openRest } = checkOptions(options);
+  if (url.protocol === 'https:' && !tls)
+    throw new OperatingError('INVALID_SERVER', `${options.server} needs a certificate authority to verify it`);
   const restOnly = findRestOnlyFeature(url, options);
   if (restOnly !== undefined && transport === 'grpc')
     throw new OperatingError('INVALID_SERVER', `gRPC does not support ${restOnly}: use the transport "auto" or "rest"`);

@@ -25,12 +25,12 @@ export function createCallScope(): CallScope {
   let closed = false;
 
   return {
-    enter({ signal, timeoutMs }) {
+    enter({ signal, timeoutMs = Infinity }) {
       const call = new AbortController();
       const abort = (): void => call.abort(signal?.reason);
       if (closed || signal?.aborted === true) abort();
       signal?.addEventListener('abort', abort, { once: true });
-      const timer = timeoutMs === undefined ? undefined : startTimer(timeoutMs, abort);
+      const timer = timeoutMs === Infinity ? undefined : startTimer(timeoutMs, abort);
       calls.add(call);
       return {
         signal: call.signal,

@@ -44,7 +44,8 @@ export function responseToApiError(code: number, body: unknown, cause?: unknown)
   const status = asStatus(body);
   if (status) return new ApiError(status, { cause });
   const [reason] = Object.entries(statusCodes).find(([, known]) => known === code) ?? ['InternalError'];
-  const message = typeof body === 'string' && body !== '' ? body : `the server responded with status ${code}`;
+  const text = isRecord(body) ? body['message'] : body;
+  const message = typeof text === 'string' && text !== '' ? text : `the server responded with status ${code}`;
   const failure = { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Failure', message, reason, code };
   return new ApiError(failure, { cause });
 }

@@ -15,8 +15,17 @@ import {
   readLines,
   readText,
 } from './rest-connection.ts';
+import { discoverOverRest } from './rest-discovery.ts';
 import { restPath, restQuery } from './rest-path.ts';
-import type { ObjectList, ResourceRef, Transport, WatchEvent, WatchOptions, WriteOptions } from './transport.ts';
+import type {
+  GetOptions,
+  ObjectList,
+  ResourceRef,
+  Transport,
+  WatchEvent,
+  WatchOptions,
+  WriteOptions,
+} from './transport.ts';
 
 export interface RestTransportOptions extends RestConnectionOptions {
   /** Timeout of calls other than watches, in milliseconds. */
@@ -54,6 +63,20 @@ export function restTransport(options: RestTransportOptions): Transport {
       open.leave();
     }
   };
+  const get = (path: string, { accept, signal }: Pick<GetOptions, 'accept' | 'signal'>): Promise<unknown> =>
+    call({ method: 'GET', path, headers: accept === undefined ? {} : { accept }, signal });
+  /** Sends one request without a timeout, and yields its response as it arrives. */
+  async function* stream(request: RestRequest): AsyncIterable<Buffer> {
+    const open = scope.enter({ signal: request.signal });
+    try {
+      const response = await connection.send({ ...request, signal: open.signal });
+      const code = response.statusCode ?? 500;
+      if (code >= 400) throw responseToApiError(code, jsonOrText(await readText(server, response)));
+      yield* response as AsyncIterable<Buffer>;
+    } finally {
+      open.leave();
+    }
+  }
   const write = async (
     method: 'POST' | 'PUT' | 'PATCH' | 'DELETE',
     ref: ResourceRef,
@@ -71,13 +94,9 @@ export function restTransport(options: RestTransportOptions): Transport {
 
   return {
     protocol: () => 'rest',
-    discover({ signal }) {
-      const accept = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList';
-      const ask = (path: string): Promise<unknown> => call({ method: 'GET', path, headers: { accept }, signal });
-      return Promise.all(['/api', '/apis'].map(ask));
-    },
-    get: async (ref, { resourceVersion, query, signal }) =>
-      await call({ method: 'GET', path: checkedPath('GET', ref) + restQuery({ ...query, resourceVersion }), signal }),
+    discover: ({ signal }) => discoverOverRest((path, accept) => get(path, { accept, signal })),
+    get: async (ref, { resourceVersion, query, ...how }) =>
+      await get(checkedPath('GET', ref) + restQuery({ ...query, resourceVersion }), how),
     async list(ref, { signal, keep = asItIs, ...query }) {
       const list = listOf(
         await call({
@@ -101,18 +120,10 @@ export function restTransport(options: RestTransportOptions): Transport {
         open.leave();
       }
     },
-    async *post(path, bytes, { signal }) {
-      const body = { type: 'application/octet-stream', text: bytes };
-      const open = scope.enter({ signal });
-      try {
-        const response = await connection.send({ method: 'POST', path, body, signal: open.signal });
-        const code = response.statusCode ?? 500;
-        if (code >= 400) throw responseToApiError(code, jsonOrText(await readText(server, response)));
-        yield* response as AsyncIterable<Buffer>;
-      } finally {
-        open.leave();
-      }
-    },
+    post: (path, bytes, { signal }) =>
+      stream({ method: 'POST', path, body: { type: 'application/octet-stream', text: bytes }, signal }),
+    stream: (ref, { query = {}, signal }) =>
+      stream({ method: 'GET', path: checkedPath('GET', ref) + restQuery(query), headers: { accept: '*/*' }, signal }),
     create: (ref, body, writeOptions) => write('POST', ref, { body, options: writeOptions }),
     update: (ref, body, writeOptions) => write('PUT', ref, { body, options: writeOptions }),
     patch: (ref, { type, body, force }, writeOptions) =>
@@ -165,7 +176,7 @@ function fenceHeaders({ fence }: WriteOptions): Record<string, string> {
 }
 
 function jsonOrText(text: string): unknown {
-  return text.trimStart().startsWith('{') ? parseJson(text) : text;
+  return text.trimStart().startsWith('{') ? parseJson(text) : text.trim();
 }
 
 /**

@@ -69,6 +69,13 @@ export interface GetOptions extends CallOptions {
   readonly resourceVersion?: string | undefined;
   /** Extra query parameters for aggregated APIs, such as `metricLabelSelector`. */
   readonly query?: Readonly<Record<string, string>> | undefined;
+  /** The media types to ask for, such as that of a Table. Only the REST transport sends them. @internal */
+  readonly accept?: string | undefined;
+}
+
+/** @internal */
+export interface StreamOptions extends CallOptions {
+  readonly query?: Readonly<Record<string, string | boolean | undefined>> | undefined;
 }
 
 /** Selectors in Kubernetes' text form, e.g. `app=web,tier!=db` and `spec.nodeName=n1`. */
@@ -222,11 +229,16 @@ export interface Transport {
    * no timeout and is never retried. This method is absent if the transport has no REST connection.
    */
   post?(path: string, body: Uint8Array, options: CallOptions): AsyncIterable<Buffer>;
-  /** Cancels all calls and closes the connections. */
+  /**
+   * Yields a subresource that is not JSON as it arrives, without a timeout. Only the REST transport has this method.
+   * @internal
+   */
+  stream?(ref: ResourceRef, options: StreamOptions): AsyncIterable<Buffer>;
   /** Returns the ID of the API server process that serves this connection. Only gRPC has this call. */
   identify?(options: CallOptions): Promise<string>;
   /** Returns the number of the connection that a write would take. The writes of a batch should have the same. */
   routeOf?(write: Write): number;
+  /** Cancels all calls and closes the connections. */
   close(): void;
 }
 
