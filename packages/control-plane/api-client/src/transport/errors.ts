@@ -7,7 +7,7 @@ import { OperatingError } from '@flotilla/base';
 import { apiUnreachable } from './unreachable.ts';
 
 export { ApiError, isConflict };
-export { apiUnreachable, isAborted, apiUnreachableError } from './unreachable.ts';
+export { apiUnreachable, apiUnreachableError } from './unreachable.ts';
 
 /** The error code for a call that the server or the protocol does not support. */
 export const apiUnimplemented = 'API_UNIMPLEMENTED';
