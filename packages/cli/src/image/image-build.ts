@@ -3,7 +3,6 @@
  * use, and restarts the workloads that use its tags.
  */
 import { rmSync, writeFileSync } from 'node:fs';
-// oxlint-disable-next-line flotilla/bounded-read -- it reads the user's own input
 import { adminKubeconfig } from '@flotilla/cluster';
 import { OperatingError, errorMessageOf, systemClock } from '@flotilla/base';
 import { readFileBytes, readStandardInput } from '@flotilla/base/text-file';

@@ -103,7 +103,6 @@ interface ServiceParts {
  * a rejection.
  */
 function createService(library: ImageLibrary, { unpack, clock }: ServiceParts): ImageService {
-  /* eslint-disable typescript/require-await */
   return {
     sharedDirectory: library.store.directory,
     async listImages({ filter }) {
@@ -133,5 +132,4 @@ function createService(library: ImageLibrary, { unpack, clock }: ServiceParts): 
       return { image_filesystems: [{ timestamp, fs_id: { mountpoint: directory }, used_bytes: used }] };
     },
   };
-  /* eslint-enable typescript/require-await */
 }

@@ -88,7 +88,6 @@ async function renew(endpoint: Endpoint, id: bigint, options: CallOptions): Prom
   throw new OperatingError('ETCD_PROTOCOL', 'the server closed a keep-alive stream without a response');
 }
 
-// oxlint-disable-next-line typescript/require-await -- an async iterable of one
 async function* single<T>(item: T): AsyncGenerator<T, void> {
   yield item;
 }

@@ -26,7 +26,6 @@ export const busyWrites = 200;
 export const calmPeriods = 10;
 const maxConnections = 16;
 
-// oxlint-disable-next-line max-lines-per-function -- the routing and the survey share the list of connections
 export function spreadTransport(open: () => Transport, clock: Clock): Transport {
   const connect = (): Connection => ({ transport: open(), calls: 0, isDropped: false });
   const first = connect();

@@ -144,7 +144,6 @@ function isSoundName(name: string): boolean {
 }
 
 function isSoundValue(value: string): boolean {
-  // oxlint-disable-next-line no-control-regex
   return !/[\0\r\n]/.test(value);
 }
 

@@ -85,7 +85,6 @@ export function openMemoryRuntime({ clock, runMs, exitCode }: MemoryRuntimeOptio
     return id;
   };
 
-  /* eslint-disable typescript/require-await -- what a method throws must reject */
   const service: RuntimeService = {
     version: async () => ({ version: '1', runtime_name: 'memory', runtime_version: '1', runtime_api_version: 'v1' }),
     status: async () => ({ status: { conditions: [] } }),
@@ -137,7 +136,6 @@ export function openMemoryRuntime({ clock, runMs, exitCode }: MemoryRuntimeOptio
       return queue;
     },
   };
-  /* eslint-enable typescript/require-await */
   const nobody = (): Promise<never> => Promise.reject(new OperatingError('EXEC_FAILED', 'there are no programs'));
   return {
     containers: service,

@@ -51,7 +51,6 @@ const redirect = ({ response }: Call, location: string, status = 307) => respons
 
 export type MockRegistry = Awaited<ReturnType<typeof startMockRegistry>>;
 
-// oxlint-disable-next-line max-lines-per-function -- the servers share their state
 export async function startMockRegistry(t: Test, habits: Habits, clock: Clock = systemClock) {
   const content = new Map<string, Buffer>();
   const tokens = new Map<string, { readonly scopes: string; readonly untilMs: number }>();

@@ -38,7 +38,6 @@ export function openMachine({ addresses, hostAddress, sharesPorts = false }: Mac
   return {
     name: 'process',
     epoch: readBootId(),
-    // eslint-disable-next-line typescript/require-await -- errors of the body must reject, not throw
     async openPod(_id, config) {
       const network = config.linux?.security_context?.namespace_options?.network ?? 'POD';
       const pool = network === 'POD' ? addresses : undefined;
@@ -51,7 +50,6 @@ export function openMachine({ addresses, hostAddress, sharesPorts = false }: Mac
       if (ownAddress) addresses?.release(address);
       return Promise.resolve();
     },
-    // eslint-disable-next-line typescript/require-await -- as above
     async prepare({ config }) {
       if (config.command.length > 0) return config;
       throw new OperatingError(

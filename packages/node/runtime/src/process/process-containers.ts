@@ -235,7 +235,6 @@ export class ProcessContainers implements RuntimeService {
     await container?.stop({ timeoutMs: request.timeout * 1000, signal: options?.signal });
   }
 
-  // eslint-disable-next-line typescript/require-await -- errors of the body must reject, not throw
   async updateContainerResources(request: { readonly container_id: string; readonly linux: LinuxContainerResources }) {
     this.#container(request.container_id).limit(request.linux);
   }
@@ -268,7 +267,6 @@ export class ProcessContainers implements RuntimeService {
     return Promise.resolve({ containers });
   }
 
-  // eslint-disable-next-line typescript/require-await -- errors of the body must reject, not throw
   async containerStatus({ container_id: id }: { readonly container_id: string }): Promise<{
     readonly status: ContainerStatus;
   }> {

@@ -27,9 +27,7 @@ export function processStreaming({ containers, clock, dialPod }: ProcessStreamin
     },
     attach: async ({ container_id: id, stdin, lossless = false }) =>
       await connectContainer(containers.find(id), { stdin, lossless, clock }),
-    // eslint-disable-next-line typescript/require-await -- errors of the body must reject, not throw
     signal: async ({ container_id: id, signal }) => containers.find(id).signal(signal),
-    // eslint-disable-next-line typescript/require-await -- errors of the body must reject, not throw
     setPaused: async ({ container_id: id, paused }) => containers.find(id)[paused ? 'pause' : 'resume'](),
     findProcesses: ({ container_id: id }) => containers.find(id).roots,
     dialPod,

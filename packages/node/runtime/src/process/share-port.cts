@@ -16,7 +16,6 @@ const socketPrefix = process.env['FLOTILLA_REPLICA_SOCKETS'];
 const loopback = '127.0.0.1';
 /** A replica may have the port without having opened its Unix socket yet, so the others ask several times. */
 const [maxAttempts, pauseMs] = [20, 100];
-// eslint-disable-next-line typescript/unbound-method -- it is always applied to a server
 const listen = net.Server.prototype.listen as (this: Server, ...args: unknown[]) => Server;
 
 function relay(client: Socket, port: number): void {

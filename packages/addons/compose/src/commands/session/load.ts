@@ -1,5 +1,4 @@
 /** Loads the compose project that the flags of `flotilla compose` select. */
-// oxlint-disable-next-line flotilla/bounded-read -- it reads the user's own input
 import { readStandardInput } from '@flotilla/base/text-file';
 import { fileMaxBytes } from '../../project/loader/model.ts';
 import { type LoadChecks, loadProject } from '../../project/loader/load.ts';
