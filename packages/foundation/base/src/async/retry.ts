@@ -129,7 +129,7 @@ export interface RepeatOptions extends LoopOptions {
   readonly warning?: FailureWarning;
 }
 
-/** What a round asks for: a pause of its own instead of the period, or the end of the loop. */
+/** A round may ask for a pause of its own instead of the period, or for the end of the loop. */
 export type NextRound = { readonly delayMs: number } | 'stop' | undefined | void;
 
 /** Runs `round` again and again. Resolves when the signal is aborted or a round returns `stop`. */
