@@ -88,7 +88,8 @@ export function createUnpacker({ store, users, keptIds, recordsOwners = false, c
       checks.delete(path);
       throw error;
     });
-    await poll(() => existsSync(path) || !isBeingMade(path), { clock, interval: draftPollMs });
+    const isSettled = (): boolean => existsSync(path) || !isBeingMade(path);
+    while (!isSettled()) await poll(isSettled, { clock, interval: draftPollMs });
     if (existsSync(path)) return;
     const digest = image.manifest.layers[index]?.digest ?? '';
     const blob = store.blobPath(digest);

@@ -37,7 +37,8 @@ export async function downloadBlob(store: ImageStore, blob: Descriptor, source: 
   const isStored = async (): Promise<boolean> => (await store.verifiedSizeOf(blob.digest)) === blob.size;
   const isDamaged = store.hasBlob(blob) && !(await isStored());
   const isSettled = (): boolean => !isBeingMade(path) || (!isDamaged && store.hasBlob(blob));
-  await poll(isSettled, { clock: source.clock, signal, interval: draftPollMs, timeoutMs: sharedWaitMs });
+  const polling = { clock: source.clock, signal, interval: draftPollMs, timeoutMs: sharedWaitMs };
+  while (!isSettled()) if (!(await poll(isSettled, polling))) break;
   signal.throwIfAborted();
   if (store.hasBlob(blob) && (await isStored())) return;
   const resumed = takeOverDraft(path);

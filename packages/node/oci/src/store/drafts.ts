@@ -71,8 +71,8 @@ export function releaseDraft(place: string, draft: string): void {
 
 /**
  * Returns true if a running process is writing a temporary version (a draft) of the path `place`. A waiting caller
- * checks again every `draftPollMs`, and must create its own draft in the same event loop iteration as its last check, so
- * that two callers in one process never both start.
+ * checks again every `draftPollMs`, and must create its own draft with no `await` after its last check, so that two callers
+ * in one process never both start. A check inside `poll` is therefore never the last.
  */
 export function isBeingMade(place: string): boolean {
   return draftsOf(place).some(hasWriter);

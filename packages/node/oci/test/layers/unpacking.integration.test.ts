@@ -4,7 +4,7 @@ import { onOwnMachine, sh, standIn } from '@flotilla/linux/test/support/own-mach
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import t, { type Test } from 'tap';
-import { createManualClock } from '@flotilla/base';
+import { createManualClock, systemClock } from '@flotilla/base';
 import { type ContainerConfig, hostImage } from '@flotilla/cri';
 import { createFiles, describeFailure } from '@flotilla/base/test/support/bench';
 import { createImages, openImageLibrary } from '@flotilla/oci';
@@ -274,4 +274,14 @@ t.test('an image pull that would fill the disk fails, and removes what it has do
     message: /^no space left.* must keep room for the whole layer free$/,
   });
   t.equal(sh(`find ${directory} -type f`), '');
+});
+
+t.test('containers that start at the same time unpack a layer only once', options, async (t) => {
+  const { store, library, root } = await openImages(t, { layers: oneFile });
+  const stored = library.find(name)?.stored;
+  const calls = join(root, 'tar-calls');
+  standIn(t, 'tar', `echo "$@" >>'${calls}'; exec tar "$@"`);
+  const unpacker = createUnpacker({ store, users: ownUser, clock: systemClock });
+  await Promise.all(Array.from({ length: 5 }, async () => stored && unpacker.unpack(stored)));
+  t.equal(readFileSync(calls, 'utf8').trim().split('\n').length, 1);
 });
