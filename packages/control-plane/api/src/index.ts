@@ -550,3 +550,4 @@ export {
   starvationAnnotation,
 } from './metadata-keys.ts';
 export { matchRegexPath, regexPathSteps } from './ingress/regex-paths.ts';
+export { isEncryptedLikeSecrets } from './storage/encrypted-definitions.ts';

@@ -6,7 +6,7 @@
  * primary is the log's _owner_: it alone rotates the file, and it alone writes to a pipe, where lines could interleave.
  * It also counts the losses of all processes, so that the count outlives a worker.
  */
-import { closeSync, fstatSync, mkdirSync, open, openSync, statSync, writeSync } from 'node:fs';
+import { closeSync, constants, fstatSync, mkdirSync, open, openSync, statSync, writeSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { Socket } from 'node:net';
 import { dirname } from 'node:path';
@@ -21,6 +21,7 @@ import {
   createLock,
   errorMessageOf,
   markHandled,
+  retry,
 } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
 import { type AuditLogOptions, setAside, tidyBackups } from './rotation.ts';
@@ -55,6 +56,8 @@ export interface AuditLogContext {
 const waitingMaxBytes = 64 * 1024 * 1024;
 /** After a loss or a failed rotation, the next one is logged no sooner than this. */
 const quietMs = 1_000;
+/** The events that wait this long for a named pipe to get a reader are lost. */
+const readerWaitMs = 1_000;
 
 /**
  * Checks that the audit log file can be opened for writing, so that the API server does not start without its
@@ -80,7 +83,7 @@ export function openAuditLog(options: AuditLogOptions, context: AuditLogContext)
     .counter({ name: 'apiserver_audit_error_total', help: 'Audit events that were lost.', labels: ['plugin'] })
     .with('log');
   const file = new LogFile(options, context);
-  const pipe = isPipe(options.path) ? new LogPipe(options.path, owner) : undefined;
+  const pipe = isPipe(options.path) ? new LogPipe(options.path, context) : undefined;
   const losses = createLossLog(context);
   const countLoss = (): void => (owner ? owner.countLoss() : failed.add());
   const reportLoss = (reason: string): void => {
@@ -197,13 +200,15 @@ class LogFile {
  */
 class LogPipe {
   readonly #path: string;
+  readonly #clock: Clock;
   readonly #owner: AuditLogOwner | undefined;
   readonly #writes = new Set<Promise<void>>();
   #waitingBytes = 0;
   #stream: Writable | Promise<Writable> | undefined;
 
-  constructor(path: string, owner: AuditLogOwner | undefined) {
+  constructor(path: string, { owner, clock }: AuditLogContext) {
     this.#path = path;
+    this.#clock = clock;
     this.#owner = owner;
     if (path === '-') this.#stream = process.stdout;
   }
@@ -233,11 +238,15 @@ class LogPipe {
     await new Promise<void>((resolve, reject) => stream.write(line, (error) => (error ? reject(error) : resolve())));
   }
 
-  /** Waits for a reader. After an error, such as the reader's exit, the next event opens the pipe again. */
+  /**
+   * Waits briefly for a reader. After an error, such as the reader's exit, the next event opens the pipe again. A blocking
+   * open would keep the process from exiting.
+   */
   async #open(): Promise<Writable> {
     const forget = (): void => (this.#stream = undefined);
     try {
-      const fd = await openForAppending(this.#path);
+      const openPipe = (): number => openSync(this.#path, constants.O_WRONLY | constants.O_NONBLOCK);
+      const fd = await retry(openPipe, { clock: this.#clock, backoff: 50, timeoutMs: readerWaitMs });
       return (this.#stream = new Socket({ fd, readable: false }).on('error', forget));
     } catch (error) {
       forget();

@@ -22,7 +22,11 @@ export async function keepDefaultLevels(keeping: Keeping, settings: PodSecurityS
   const { signal } = context;
   let addsOnly = false;
   const correct = async (): Promise<NextRound> => {
-    await correctNotes(keeping, settings, { addsOnly });
+    await correctNotes(keeping, settings, { addsOnly }).catch(async (error: unknown) => {
+      // A change ends the backoff, so only this pause bounds the rate of failing passes.
+      await sleep(clock, pauseMs, signal);
+      throw error;
+    });
     if (settings.defaults.enforce.level === 'privileged') return 'stop';
     addsOnly = true;
     return await sleep(clock, pauseMs, signal);

@@ -1,10 +1,10 @@
 /**
  * Encrypts custom resources that no rule names with the providers for Secrets, if their definition has
- * `encryptAnnotation`, or if they already have encrypted objects. So a definition that lacks the annotation, as those of
- * 0.2.0 do, keeps its objects readable and never turns them into plain text. Each server rewrites the values of these
- * resources that are in plain text or have an old key.
+ * `encryptAnnotation`, or if they already have encrypted objects. So a definition that loses the annotation keeps its
+ * objects readable, and never turns them into plain text. Each server rewrites the values of these resources that are
+ * in plain text or have an old key.
  */
-import { type CustomResourceDefinition, encryptAnnotation } from '@flotilla/api';
+import { type CustomResourceDefinition, isEncryptedLikeSecrets } from '@flotilla/api';
 import { type Clock, type Logger, Wakeup, decodeUtf8, repeat } from '@flotilla/base';
 import { type EtcdClient, prefixRange } from '@flotilla/store-client';
 import { type DecryptedKeyValue, isEncrypted } from '../store/decrypted.ts';
@@ -56,7 +56,7 @@ export function encryptLikeSecrets(rules: EncryptionRules): LikeSecrets | undefi
     },
     noteDefinition({ metadata, spec }) {
       const prefix = `/registry/${spec.group}/${spec.names.plural}/`;
-      const isAnnotated = metadata.annotations?.[encryptAnnotation] === 'true';
+      const isAnnotated = isEncryptedLikeSecrets({ metadata });
       if (annotated.get(prefix) === isAnnotated || ruleFor(metadata.name)) return;
       annotated.set(prefix, isAnnotated);
       if (isAnnotated) encrypted.add(prefix);

@@ -341,12 +341,13 @@ t.test('an audit event is in the log when its response arrives', async (t) => {
 });
 
 function openObservedLog(path: string, owner?: AuditLog) {
+  const clock = createManualClock();
   const [metrics, losses] = [new Metrics(), [] as unknown[]];
   const logger = { ...silentLogger, error: (_message: string, fields: unknown) => void losses.push(fields) };
   const options = { path, maxSizeBytes: 0, maxAgeMs: 0, maxBackups: 0, compress: false };
-  const log = openAuditLog(options, { clock: createManualClock(), logger, metrics, owner });
+  const log = openAuditLog(options, { clock, logger, metrics, owner });
   const counts = async () => (await metrics.collected()).map(({ name, samples }) => [name, samples[0]?.value]);
-  return { log, losses, metrics, counts };
+  return { log, losses, metrics, counts, clock };
 }
 
 t.test('audit events whose write fails are logged and counted', async (t) => {
@@ -388,4 +389,19 @@ t.test('a named pipe gets the events of all processes, and those that overflow i
   await log.close();
   t.same(losses, [{ events: 1, reason: 'the buffer is full' }]);
   t.same((await counts())[1], ['apiserver_audit_error_total', 1]);
+});
+
+t.test('an event for a named pipe without a reader is counted as lost, and does not hold up the exit', async (t) => {
+  const path = join(directory, 'unread-pipe');
+  execFileSync('mkfifo', [path]);
+  const { log, losses, clock } = openObservedLog(path);
+  log.write('one\n');
+  await clock.advance(1000);
+  t.match(losses, [{ events: 1, reason: /ENXIO/u }]);
+  const reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
+  t.teardown(() => closeSync(reader));
+  log.write('two\n');
+  await log.close();
+  const buffer = Buffer.alloc(100);
+  t.equal(buffer.toString('utf8', 0, readSync(reader, buffer)), 'two\n', 'a later reader gets the later events');
 });
