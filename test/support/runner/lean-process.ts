@@ -1,5 +1,5 @@
 /**
- * A preload module that removes three costs from each process that runs tests. They can be half of its CPU time.
+ * A preload module that removes three costs from each process that runs tests. Together they are half of its CPU time.
  *
  * - tap follows every promise with an async hook, only to find the test that an uncaught error belongs to. Tests run
  *   one at a time, so the innermost running test gets the error instead.
