@@ -6,7 +6,16 @@
  * as a node of a local cluster, then substitutes a directory inside its own state directory, much like a node of kind
  * or minikube. A substitute that has files stays in use until the path on the machine has files too.
  */
-import { type Dirent, chmodSync, existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import {
+  type Dirent,
+  chmodSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import type { HostPathVolumeSource, Pod } from '@flotilla/api';
 import type { EventDraft } from '@flotilla/api-client';
@@ -188,11 +197,20 @@ function listEntries(directory: string): readonly Dirent[] | undefined {
  * directory is fine: its substitute exists only as the parent of another path's.
  */
 function refuseUnrelated({ path, own }: Record<'path' | 'own', string>): void {
-  const [real, substitute] = [statSync(path), statSync(own)];
-  if (!substitute.isDirectory() || real.birthtimeMs <= substitute.birthtimeMs) return;
-  if (listEntries(own)?.some(({ name }) => existsSync(join(path, name)))) return;
+  const [appearedMs, substitute] = [Math.max(statSync(path).birthtimeMs, lstatSync(path).birthtimeMs), statSync(own)];
+  if (!substitute.isDirectory() || appearedMs <= substitute.birthtimeMs || sharesFile({ path, own })) return;
   throw new OperatingError(
     'MOUNT_FAILED',
     `the hostPath ${path} now exists on the machine, without the files that pods wrote to ${own} before: move them there, or delete that directory`,
   );
+}
+
+/** Returns true if a file below the directory `own` is also below `path`. An unreadable directory counts as one file. */
+function sharesFile({ path, own }: Record<'path' | 'own', string>): boolean {
+  return (listEntries(own) ?? []).some((entry) => {
+    const below = { path: join(path, entry.name), own: join(own, entry.name) };
+    if (!existsSync(below.path)) return false;
+    if (!entry.isDirectory()) return true;
+    return listEntries(below.own) ? sharesFile(below) : hasFiles(below.path);
+  });
 }

@@ -418,16 +418,29 @@ t.test("a hostPath that the machine lacks may lie in the node's directory, and t
   const f = new Fixture(t);
   const onNode = (name: string) => `node${f.path(name)}`;
   for (const name of ['file', 'empty', 'a/b/file']) f.write(name, 'data');
-  for (const name of ['file', 'own/file', 'a/file', 'new/rows', 'other/rows', 'copy/rows'])
+  for (const name of [
+    'file',
+    'own/file',
+    'a/file',
+    'new/rows',
+    'other/rows',
+    'copy/rows',
+    'logs/rows',
+    'shell/data/rows',
+    'link/rows',
+  ])
     f.write(onNode(name), 'data');
   for (const name of ['new/lost+found', 'new/sub']) mkdirSync(f.path(name), { recursive: true });
   // The kernel's clock for files is coarse.
   await until(() => {
     rmSync(f.path('other'), { recursive: true, force: true });
     f.write('other/README');
-    return statSync(f.path('other')).birthtimeMs > statSync(f.path(onNode('other'))).birthtimeMs;
+    return statSync(f.path('other')).birthtimeMs > statSync(f.path(onNode('link'))).birthtimeMs;
   });
   f.write('copy/rows');
+  for (const name of ['logs/logs/today', 'shell/.gitkeep']) f.write(name);
+  for (const name of [onNode('logs/logs'), 'shell/data']) mkdirSync(f.path(name));
+  symlinkSync(f.path('a/b'), f.path('link'));
   f.write(onNode('empty'));
   mkdirSync(f.path(onNode('a/b')));
   const prepare = openHostPaths(f, f.path('node'));
@@ -449,6 +462,9 @@ t.test("a hostPath that the machine lacks may lie in the node's directory, and t
       [f.path(onNode('new')), warningEvent('HostPathOnNode', /but is empty/)],
     ],
     [['', 'other'], refused(/without the files that pods wrote/)],
+    [['', 'logs'], refused(/without the files that pods wrote/)],
+    [['', 'shell'], refused(/without the files that pods wrote/)],
+    [['', 'link'], refused(/without the files that pods wrote/)],
     [
       ['', 'copy'],
       [f.path('copy'), hidesData],
