@@ -34,14 +34,18 @@ export interface Dns extends Running {
   readonly synced: Promise<void>;
 }
 
-/** How long the server waits for the cluster's records before it listens without them, and only forwards queries. */
-const syncWaitMs = 3_000;
+/**
+ * How long the server waits for the cluster's records before it listens without them, and only forwards queries. It is
+ * more patient with an API server that is slow than with one that fails.
+ */
+const syncWaitMs = { failing: 3_000, slow: 30_000 };
 
 /** Starts the DNS server. If it cannot listen, it rejects with a Node.js system error, e.g. `EACCES`. */
 export async function startDns(options: DnsOptions): Promise<Dns> {
   const { address, port, clusterDomain, metrics, logger, clock = systemClock } = options;
   const group = createTaskGroup();
-  const records = followCluster(group, { client: options.client, clock, logger });
+  const failed = new AbortController();
+  const records = followCluster(group, { client: options.client, clock, logger, onFailure: () => failed.abort() });
   const plain = createResponder(
     createZone(clusterDomain.toLowerCase(), records),
     createForwarder({ ...options, clock }),
@@ -49,7 +53,8 @@ export async function startDns(options: DnsOptions): Promise<Dns> {
   );
   const responder = metrics ? withMetrics(plain, { metrics, port, clock }) : plain;
   // While its port is closed, the Service proxy sends queries to other DNS servers, which is better than SERVFAIL.
-  await within(records.synced, { clock, timeoutMs: syncWaitMs, signal: group.signal });
+  await within(records.synced, { clock, timeoutMs: syncWaitMs.failing, signal: group.signal });
+  await within(records.synced, { clock, timeoutMs: syncWaitMs.slow, signal: failed.signal });
   const listeners = await listen({ address, port, responder, logger }).catch(async (error: unknown) => {
     await group.close();
     throw error;

@@ -227,6 +227,18 @@ t.test(
   },
 );
 
+t.test('the DNS server keeps its port closed for more than 3 s while a working API server is slow', async (t) => {
+  const [server, clock] = [createMemoryServer(), createManualClock()];
+  server.intercept = () => sleep(clock, 10_000);
+  const place = { address: '127.0.0.1', port: 0, clusterDomain: 'cluster.local' };
+  const starting = startDns({ ...place, client: server.client(), servers: () => [], clock, logger: silentLogger });
+  const openedMs = starting.then(() => clock.monotonicMs());
+  await clock.advance(10_000);
+  const dns = await starting;
+  t.teardown(() => Promise.all([dns.close(), clock.advance(10_000)]));
+  t.equal(await openedMs, 10_000);
+});
+
 t.test('the DNS server opens its port only when it has the records of a slow API server', async (t) => {
   const server = createMemoryServer();
   server.intercept = () => sleep(systemClock, 50);

@@ -48,6 +48,8 @@ export interface FollowOptions {
   readonly client: ApiClient;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Called after each failed list or watch. */
+  readonly onFailure?: () => void;
 }
 
 export function followCluster(group: TaskGroup, { client, ...options }: FollowOptions): FollowedRecords {
