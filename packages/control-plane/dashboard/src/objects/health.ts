@@ -131,8 +131,12 @@ const replicaTones = [
   { tone: 'done', pattern: /^(Created|Stopped|Completed|Exited \((0|137|143)\)|Up \(Paused\))$/ },
 ] as const;
 
-/** A Compose service is shown in the state of the replica that needs attention most. */
-export function assessComposeService({ replicas }: ComposeService): Health {
+/**
+ * A Compose service is shown in the state of the replica that needs attention most. A failure of the service itself,
+ * such as a taken port, comes first, because its replicas may still run.
+ */
+export function assessComposeService({ replicas }: ComposeService, own: Health): Health {
   const all = replicas.map(assessReplica).sort((one, other) => urgency.indexOf(one.tone) - urgency.indexOf(other.tone));
+  if (own.tone === 'bad' && all[0]?.tone !== 'bad') return own;
   return all[0] ?? { tone: 'done', word: 'No replicas' };
 }

@@ -74,6 +74,7 @@ export function useHealth(namespace: string | undefined, objects: readonly KubeO
   );
   return (object) => {
     const service = compose.find(object);
-    return service ? assessComposeService(service) : assessHealth(object, { findWarning, waits });
+    const own = assessHealth(object, { findWarning, waits });
+    return service ? assessComposeService(service, own) : own;
   };
 }

@@ -85,7 +85,7 @@ function start(path: string, reader: Reader<unknown>): Source {
     } catch (error) {
       const isForbidden = error instanceof Rejection && error.code === 403;
       show(source.reading.value, describeRequestError(error), isForbidden);
-      if (isForbidden) pauseMs = forbiddenPauseMs;
+      pauseMs = isForbidden ? forbiddenPauseMs : Math.min(pauseMs, forbiddenPauseMs);
     }
     setTimeout(() => void repeat(), pauseMs);
   };

@@ -2,7 +2,13 @@
 import type { ContainerStatus } from '@flotilla/api';
 import { conditionsOf } from '@flotilla/api/explanations';
 import t from 'tap';
-import { assessReplica, containerHealth, assessHealth, isPodRunning } from '../../dist/objects/health.js';
+import {
+  assessComposeService,
+  assessReplica,
+  containerHealth,
+  assessHealth,
+  isPodRunning,
+} from '../../dist/objects/health.js';
 import { type RollingWorkload, assessRollout } from '../../dist/objects/rollout.js';
 import { type Fields, asJson, object, pod } from '../support/objects.ts';
 
@@ -293,4 +299,14 @@ void t.test('assessReplica keeps the words of compose ps', async (t) => {
     const row = { Name: '', Pod: '', Node: '', State: '', Status: expected.slice(1).join(': ') };
     t.strictSame(asJson(assessReplica(row)), shown(expected));
   }
+});
+
+void t.test('a Compose service that has failed is not shown as Up, although its replica runs', async (t) => {
+  const assess = (status: object) =>
+    assessComposeService(
+      { replicas: [{ Status: 'Up' }] } as never,
+      assessHealth({ kind: 'StackService', metadata: { name: 'web' }, status } as never),
+    );
+  t.match(assess({ phase: 'Failed', message: 'port 80 is taken' }), { tone: 'bad', why: /port 80 is taken/ });
+  t.has(assess({ phase: 'Running' }), { tone: 'good', word: 'Up' });
 });
