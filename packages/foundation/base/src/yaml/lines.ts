@@ -20,7 +20,8 @@ export interface LineIndex {
   readonly documentLines: readonly number[];
 }
 
-const colon = /[ \t]*:/y;
+/** Follows a key. After an explicit key (`? KEY`), the colon is on a later line. */
+const colon = /[ \t]*:|(?:[ \t]*(?:#.*)?\r?\n)+[ \t]*:(?!\S)/y;
 
 const isMapping = (value: unknown): value is object =>
   typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;

@@ -32,6 +32,7 @@ t.test('a file of up to 64 MiB is read, and a larger or an endless one is refuse
 t.test("`<<` overwrites the keys before it in a manifest, but not in YAML's own rules", async (t) => {
   const text = 'a: &a {x: 1, w: 1}\nb:\n  x: 2\n  <<: *a\n  w: 2\nc: {"<<": 3}';
   t.hasStrict(parseYaml(text).value, { b: { x: 1, w: 2 }, c: { '<<': 3 } });
+  t.hasStrict(parseYaml('a: &a {x: 1}\nb:\n  <<: *a\n  ? x # long\n  : 2').value, { b: { x: 2 } }, 'an explicit key');
   t.hasStrict(parseYaml(text, { scalars: coreScalars }).value, { b: { x: 2, w: 2 } });
 });
 
