@@ -2,6 +2,7 @@
  * Defines the user's request to `init` or `join`, and builds the machine record from it once the machine has passed its
  * checks.
  */
+import { isIP } from 'node:net';
 import { hostname } from 'node:os';
 import type { ClusterSettings, MachineRecord } from '@flotilla/cluster';
 import type { OpenedBackup } from '../snapshots/backup-file.ts';
@@ -147,6 +148,9 @@ export async function resumedRecord(record: MachineRecord, request: MachineReque
   const own = (await ownAddresses())
     .filter(({ address }) => address !== virtualAddress)
     .find((one) => one.address === given || one.interface === given);
+  // An interface keeps its name, so an unknown one is a mistake, which this reports as a first `init` or `join` does.
+  if (!own && given !== undefined && given !== record.interface && isIP(given) === 0)
+    await chooseAddress({ given, peer: undefined });
   const resumed = withExternalAddresses(
     { ...record, ...(request.allowsCni === true && { ignoresCni: false }), tlsSans, runtime },
     request,

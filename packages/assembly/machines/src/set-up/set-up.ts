@@ -7,6 +7,7 @@
  * rolled back with `flotilla leave`.
  */
 import { chmodSync, existsSync, rmSync } from 'node:fs';
+import { isIP } from 'node:net';
 import { OperatingError, errorCodeOf, errorMessageOf, syncDirectory, shellWord } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import {
@@ -82,6 +83,9 @@ export async function setUpMachine(request: MachineRequest, options: SetUpOption
     await resumeMachine(await resumedRecord(known, request), request, { ...options, config });
   else await setUp(request, known, { ...options, config });
   const record = requireRecord(state);
+  const { address: given } = request;
+  if (known && given !== undefined && given !== record.address && isIP(given) !== 0)
+    options.report(`this machine does not have the address ${given}, and keeps ${record.address}`);
   const joinString = request.type === 'init' ? await workerJoinString(record, options) : undefined;
   return { record, joinString, firewallAdvice: describePortsToOpen(await readFirewallSite(record)) };
 }

@@ -270,6 +270,10 @@ t.test(
     const second = { ...serverRecord, address: '192.0.2.2' };
     for (const address of [undefined, 'eth0', '192.0.2.2', '198.51.100.1'])
       t.strictSame(await resumedRecord(second, { type: 'init', address }), second);
+    t.match(
+      await describeFailure(resumedRecord(second, { type: 'init', address: 'wg1' })),
+      /^ADDRESS_UNKNOWN: --address wg1 is not an address or interface/,
+    );
     const moved = { ...serverRecord, initialCluster: 'one=https://192.0.2.1:2380' };
     t.strictSame(await resumedRecord(second, { type: 'init', address: '192.0.2.1' }), moved);
     const guarded = { ...second, ignoresCni: true } as const;
