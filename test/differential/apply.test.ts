@@ -276,3 +276,13 @@ await t.test('lists and merge keys are read as kubectl reads them', { skip }, as
     theirs.map(summarize),
   );
 });
+
+await t.test("the first apply keeps a namespace's Pod Security labels, which a restore may have written", async (t) => {
+  const enforce = { 'pod-security.kubernetes.io/enforce': 'restricted' };
+  const manifest = (labels: object) =>
+    toText([{ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'restored', labels } }]);
+  await createAsBefore('default', manifest({ ...enforce, team: 'a' }));
+  await apply('default', manifest({}));
+  const { metadata } = (await send('GET', '/api/v1/namespaces/restored')) as Stored;
+  t.strictSame(metadata.labels, { ...enforce, 'kubernetes.io/metadata.name': 'restored' });
+});

@@ -75,7 +75,7 @@ function isOwnSettings({ kind, metadata: { namespace, name } }: KubeObject): boo
 }
 
 /** Returns the fields that Flotilla itself may have written under the name `flotilla`. */
-function componentFields({ kind, metadata: { annotations = {} } }: KubeObject): readonly Path[] {
+function componentFields({ kind, metadata: { annotations = {}, labels = {} } }: KubeObject): readonly Path[] {
   const inLabels = (key: string): Path => ['metadata', 'labels', key];
   const inAnnotations = (key: string): Path => ['metadata', 'annotations', key];
   const ownAnnotations = Object.keys(annotations).filter((key) => key.startsWith(ownPrefix));
@@ -91,6 +91,11 @@ function componentFields({ kind, metadata: { annotations = {} } }: KubeObject): 
         ...ownAnnotations.map(inAnnotations),
       ];
     }
+    case 'Namespace':
+      // A restore writes these labels, and without them the namespace's pods would be unrestricted.
+      return Object.keys(labels)
+        .filter((key) => key.startsWith('pod-security.kubernetes.io/'))
+        .map(inLabels);
     case 'PersistentVolume':
       return [['spec', 'claimRef'], ...ownAnnotations.map(inAnnotations)];
     case 'PersistentVolumeClaim': {
