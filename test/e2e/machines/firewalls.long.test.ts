@@ -252,13 +252,14 @@ void t.test('a cluster works on a server that runs ufw and a worker that runs fi
     },
   );
   await t.test("pods reach another program's port on their machine only once the firewall allows it", async (t) => {
-    const listen = `systemd-run --unit=other perl -MIO::Socket -e '$s = IO::Socket::INET->new(LocalPort => 9100, Listen => 5); 1 while $s->accept'`;
+    // systemd would replace an argument that begins with `$`.
+    const listen = `systemd-run --unit=other perl -MIO::Socket -e 'my $s = IO::Socket::INET->new(LocalPort => 9100, Listen => 5); 1 while $s->accept'`;
     for (const { name, address, sh, firewall } of bench.machines) {
       const [pod] = (await podsOn(cluster.api, 'web', ['a', 'b'])).filter(({ spec }) => spec.nodeName === name);
       const script = `for port in 9100 10250; do nc -w 2 ${address} $port </dev/null && echo $port; done; true`;
       const listReached = async () =>
         (await cluster.kubectl('exec', pod?.metadata.name ?? '', '--', 'sh', '-c', script)).trim();
-      await sh(`${listen}; until ss -ltn | grep -q :9100; do sleep 0.1; done`);
+      await sh(`${listen}; until ss -ltn | grep -q :9100; do systemctl is-active --quiet other; sleep 0.1; done`);
       t.equal(await listReached(), '10250', name);
       await sh(firewall.allowPods);
       t.equal(await listReached(), '9100\n10250', name);

@@ -177,7 +177,11 @@ t.test(
     const pulls = requests('PullImage').length;
     for (const config of [null, {}, { registry: { configPath, configs: { 'registry-1.docker.io': {} } } }]) {
       configure(config);
-      t.match(await outcome('192.0.2.5'), /^REGISTRY_UNAVAILABLE: .*it is a node$/, 'the kubelet dials, and checks');
+      t.match(
+        await outcome('192.0.2.5'),
+        /^REGISTRY_UNAVAILABLE: .*it is a node; an administrator can allow a registry /,
+        'the kubelet dials, and checks',
+      );
     }
     await t.rejects(
       images.pullImage({ ...named('192.0.2.5/web'), check: () => Promise.reject(new Error('no route')) }),
