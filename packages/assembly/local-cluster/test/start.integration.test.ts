@@ -88,7 +88,7 @@ void t.test(
     for (let i = 0; i < 2; i++)
       t.strictSame(
         [await ports(), clock.monotonicMs(), readJson(state.firstPeerPorts)],
-        [[1, 3, 7, 6, 5], 3_100, { 'store-1': 20_004 }],
+        [[1, 3, 7, 6, 5], 3_000, { 'store-1': 20_004 }],
       );
     const copy = stateDirectory('copy', base);
     cpSync(state.root, copy.root, { recursive: true });
