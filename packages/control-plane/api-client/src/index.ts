@@ -72,7 +72,7 @@ export {
   createInformer,
   withoutManagedFields,
 } from './informer/informer.ts';
-export { awaitCondition, awaitObjects } from './informer/await-condition.ts';
+export { awaitCondition } from './informer/await-condition.ts';
 export { sharingParts } from './informer/sharing.ts';
 export { createServiceAccountClient } from './client/service-account-client.ts';
 export { setAddons } from './client/addon-settings.ts';

@@ -1,5 +1,5 @@
 import { ApiError, type ConfigMap, configMaps } from '@flotilla/api';
-import { awaitCondition, awaitObjects, createMemoryServer } from '@flotilla/api-client';
+import { awaitCondition, createMemoryServer } from '@flotilla/api-client';
 import { createManualClock } from '@flotilla/base';
 import t from 'tap';
 
@@ -13,13 +13,13 @@ const configMap = (name: string, value: string): ConfigMap => ({
 function setUp() {
   const clock = createManualClock();
   const client = createMemoryServer({ clock }).client();
-  return { clock, client, resource: client.resource(configMaps), scope: { clock, namespace: 'default' } };
+  return { clock, client, resource: client.resource(configMaps), scope: { clock, namespace: 'default', name: 'a' } };
 }
 
 t.test('awaitCondition sees an object appear, change and disappear without any time passing', async (t) => {
   const { clock, client, resource, scope } = setUp();
   const wait = (condition: (object: ConfigMap | undefined) => unknown) =>
-    awaitCondition(client, configMaps, condition, { ...scope, name: 'a' });
+    awaitCondition(client, configMaps, condition, scope);
   const ready = wait((object) => object?.data?.['value'] === 'ready' && object.metadata.name);
   await clock.advance(0);
   await resource.create(configMap('b', 'ready'));
@@ -32,20 +32,28 @@ t.test('awaitCondition sees an object appear, change and disappear without any t
   t.equal(clock.pending, 0);
 });
 
-t.test("awaitObjects throws its signal's reason, its condition's error, and the server's refusal", async (t) => {
+t.test("awaitCondition throws its signal's reason, its condition's error, and the server's refusal", async (t) => {
   const { client, scope } = setUp();
   const stop = new AbortController();
-  const waiting = awaitObjects(client, configMaps, () => false, { ...scope, signal: stop.signal });
+  const waiting = awaitCondition(client, configMaps, () => false, { ...scope, signal: stop.signal });
   stop.abort(new Error('interrupted'));
   await t.rejects(waiting, { message: 'interrupted' });
   const broken = () => {
     throw new Error('the pod has failed');
   };
-  await t.rejects(awaitObjects(client, configMaps, broken, scope), { message: 'the pod has failed' });
+  await t.rejects(awaitCondition(client, configMaps, broken, scope), { message: 'the pod has failed' });
   const forbidden = new ApiError({ code: 403, reason: 'Forbidden', message: 'no' });
   const refusing = { resource: (type: unknown) => ({ type, list: () => Promise.reject(forbidden) }) };
   await t.rejects(
-    awaitObjects(refusing, configMaps, () => true, scope),
+    awaitCondition(refusing, configMaps, () => true, scope),
     { code: 403 },
   );
+});
+
+t.test('awaitCondition returns undefined at its time limit, and leaves no watch or timer', async (t) => {
+  const { clock, client, scope } = setUp();
+  const waiting = awaitCondition(client, configMaps, (object) => object, { ...scope, timeoutMs: 100 });
+  await clock.advance(100);
+  t.equal(await waiting, undefined);
+  t.equal(clock.pending, 0);
 });

@@ -2,13 +2,12 @@
  * This file has the operations of a parent cluster's administrator: enabling the add-on, and listing and removing child
  * clusters.
  */
-import { apiServiceName, apiServices, findAvailableCondition } from '@flotilla/api';
-import { type ApiClient, setAddons, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, poll, systemClock } from '@flotilla/base';
+import { type APIService, apiServiceName, apiServices, findAvailableCondition } from '@flotilla/api';
+import { type ApiClient, setAddons, unlessNotFound, awaitCondition } from '@flotilla/api-client';
+import { OperatingError } from '@flotilla/base';
 import { type ManagedCluster, managedClusters, registrationRequests } from '../clusters/kinds.ts';
 import { hubApis, parentAddon, proxiesApi, requestName } from '../clusters/names.ts';
 
-const checks = { clock: systemClock, interval: { initialMs: 20, maxMs: 500 } };
 const timedOut = (step: string): OperatingError =>
   new OperatingError('TIMEOUT', `timed out waiting for the ${parentAddon} add-on to ${step}: see \`flotilla status\``);
 
@@ -19,11 +18,8 @@ const timedOut = (step: string): OperatingError =>
 export async function enableParent(admin: ApiClient, signal?: AbortSignal, timeoutMs = 120_000): Promise<void> {
   await setAddons(admin, [parentAddon], 'enabled');
   for (const name of hubApis.map(apiServiceName)) {
-    const isAvailable = async () => {
-      const api = await unlessNotFound(admin.resource(apiServices).get({ name }));
-      return api && findAvailableCondition(api)?.status === 'True';
-    };
-    if (!(await poll(isAvailable, { ...checks, signal, timeoutMs }))) throw timedOut('start');
+    const isAvailable = (api?: APIService) => api && findAvailableCondition(api)?.status === 'True';
+    if (!(await awaitCondition(admin, apiServices, isAvailable, { name, signal, timeoutMs }))) throw timedOut('start');
   }
 }
 
@@ -71,7 +67,7 @@ export async function removeChild(
 ): Promise<void> {
   const { metadata, spec } = await findChild(admin, name);
   await admin.resource(managedClusters).delete(metadata);
-  const request = { name: requestName(spec.clusterId) };
-  const isGone = async () => !(await unlessNotFound(admin.resource(registrationRequests).get(request)));
-  if (!(await poll(isGone, { ...checks, signal, timeoutMs }))) throw timedOut('revoke the credential');
+  const request = { name: requestName(spec.clusterId), signal, timeoutMs };
+  if (!(await awaitCondition(admin, registrationRequests, (one) => !one, request)))
+    throw timedOut('revoke the credential');
 }

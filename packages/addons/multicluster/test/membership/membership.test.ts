@@ -19,6 +19,7 @@ import { type ApiClient, clientOver, createMemoryServer, unlessNotFound } from '
 import { until } from '@flotilla/base/test/support/until';
 import * as addon from '@flotilla/multicluster';
 import t, { type Test } from 'tap';
+import { yieldToEventLoop } from '@flotilla/base';
 import { readJson, sendJson } from '../../dist/clusters/json-http.js';
 import { decodeMembershipFields, toMembership } from '../../dist/membership/membership.js';
 import { merge } from '../support/fleet.ts';
@@ -255,15 +256,16 @@ t.test(
 t.test('enableParent waits until both APIServices of the multicluster add-on are available', async (t) => {
   const server = createMemoryServer();
   const admin = server.client();
-  const polled: (string | undefined)[] = [];
-  server.intercept = ({ verb, ref }) => void (verb === 'get' && polled.push(ref.name));
-  const enabled = addon.enableParent(admin, signal);
+  let [watches, isEnabled] = [0, false];
+  server.intercept = ({ verb }) => void (verb === 'watch' && watches++);
+  const enabled = addon.enableParent(admin, signal).then(() => (isEnabled = true));
   for (const { type, object } of addon.hubRegistration({ port: 7443, authority: identity.ca }).slice(1)) {
     const { metadata } = object;
-    const untilPolled = () => until(() => polled.splice(0).includes(metadata.name));
-    await untilPolled();
+    await until(() => watches, { equals: 1 });
+    watches = 0;
     await admin.resource(type).create({ apiVersion: type.apiVersion, kind: type.kind, ...object });
-    await untilPolled();
+    await yieldToEventLoop();
+    t.strictSame([isEnabled, watches], [false, 0], `it still waits for ${metadata.name}`);
     await merge(
       admin,
       apiServices,
@@ -324,10 +326,11 @@ t.test("removeChild waits until the child's ClusterRegistrationRequest is delete
   const requests = client.resource(addon.registrationRequests);
   await requests.create({ apiVersion, kind, metadata, spec: { clusterId, clusterName: 'shop' } });
   await addCluster(client, shop);
-  let reads = 0;
-  server.intercept = async ({ verb }) => void (verb === 'get' && ++reads === 2 && (await requests.delete(metadata)));
+  let watches = 0;
+  server.intercept = async ({ verb }) =>
+    void (verb === 'watch' && ++watches === 1 && (await requests.delete(metadata)));
   await addon.removeChild(client, 'shop', signal);
-  t.strictSame([reads, await addon.listChildren(client)], [2, []]);
+  t.strictSame([watches, await addon.listChildren(client)], [1, []]);
 });
 
 t.test('the waits for the add-on and for the agent fail when their time is up, or when they are aborted', async (t) => {

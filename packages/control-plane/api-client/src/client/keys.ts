@@ -28,3 +28,6 @@ export function parseResourceVersion(resourceVersion: string | undefined): numbe
   if (Number.isSafeInteger(revision)) return revision;
   throw new OperatingError('API_BAD_RESPONSE', `"${resourceVersion}" is not a resource version`);
 }
+
+/** Returns the field selector that matches only objects with this name. */
+export const nameSelector = (name: string): string => `metadata.name=${name.replaceAll(/[\\,=]/g, '\\$&')}`;

@@ -8,7 +8,7 @@
 import { type KubeObject, matchesLabels, parseLabelSelector } from '@flotilla/api';
 import { errorMessageOf, isRecord, unlessAborted, withAnySignal, retry } from '@flotilla/base';
 import type { InNamespace, ObjectName } from '../client/client.ts';
-import { nameKey } from '../client/keys.ts';
+import { nameKey, nameSelector } from '../client/keys.ts';
 import type { Informer } from '../informer/informer.ts';
 import { asObject } from '../transport/json.ts';
 import type { ResourceRef, Selectors } from '../transport/transport.ts';
@@ -84,7 +84,7 @@ function expectFromResponse(cache: ScopedCache, response: unknown): Expectation 
 
 async function expectFromList(cache: ScopedCache, at: ObjectName, context: WaitContext): Promise<Expectation> {
   const { client, clock, signal } = context;
-  const byName = `metadata.name=${at.name.replaceAll(/[\\,=]/g, '\\$&')}`;
+  const byName = nameSelector(at.name);
   const fieldSelector = cache.fieldSelector ? `${byName},${cache.fieldSelector}` : byName;
   const request = { namespace: at.namespace, labelSelector: cache.labelSelector, fieldSelector, signal };
   const list = () => client.resource(cache.informer.type).list(request);

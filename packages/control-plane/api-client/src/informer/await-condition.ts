@@ -1,51 +1,56 @@
-/** Waits until objects are in some state, by watching them. The caller sets the time limit with its signal. */
+/** Waits until an object is in some state, by watching it. The caller sets the time limit. */
 import { ApiError, type KubeObject } from '@flotilla/api';
-import { createTaskGroup, withAnySignal } from '@flotilla/base';
-import type { ApiClient, ResourceType } from '../client/client.ts';
-import { type InformerOptions, createInformer } from './informer.ts';
+import { type Clock, createTaskGroup, systemClock, withAnySignal, within } from '@flotilla/base';
+import type { ApiClient, ObjectName, ResourceType } from '../client/client.ts';
+import { nameSelector } from '../client/keys.ts';
+import { createInformer } from './informer.ts';
 
-export interface AwaitOptions<T extends KubeObject> extends Pick<
-  InformerOptions<T>,
-  'namespace' | 'labelSelector' | 'fieldSelector' | 'clock' | 'logger'
-> {
+export interface AwaitOptions extends ObjectName {
+  readonly clock?: Clock;
   readonly signal?: AbortSignal | undefined;
+  /** Default: no limit. */
+  readonly timeoutMs?: number | undefined;
 }
 
 /** The status codes of a list or watch that another attempt would get again. */
 const finalCodes: readonly number[] = [400, 401, 403, 404, 405];
 
 /**
- * Calls `condition` with the selected objects, at first and after each change, until it returns something other than
- * undefined or false, and returns that. The watch outlasts outages of the API server.
+ * Calls `condition` with the object called `name`, at first and after each change, until it returns something other than
+ * undefined or false, and returns that. It gets undefined while the object does not exist. The watch outlasts outages of
+ * the API server.
+ * @returns undefined if the condition does not hold after `timeoutMs`
  * @throws the reason of the aborted signal, an error of `condition`, or an ApiError if the server refuses the watch
  */
-export async function awaitObjects<T extends KubeObject, R>(
+export async function awaitCondition<T extends KubeObject, R>(
   client: ApiClient,
   type: ResourceType<T>,
-  condition: (objects: readonly T[]) => R | undefined | false,
-  { signal, ...options }: AwaitOptions<T> = {},
-): Promise<R> {
+  condition: (object: T | undefined) => R | undefined | false,
+  { name, namespace, signal, clock = systemClock, timeoutMs }: AwaitOptions,
+): Promise<R | undefined> {
   const failed = new AbortController();
   const onFailure = (error: unknown): void => {
     if (error instanceof ApiError && finalCodes.includes(error.code)) failed.abort(error);
   };
-  const informer = createInformer(client, type, { ...options, onFailure });
-  let result: R | undefined | false;
+  const informer = createInformer(client, type, { namespace, fieldSelector: nameSelector(name), clock, onFailure });
+  let result: R | undefined;
   const holds = (): boolean => {
     try {
-      result = informer.hasSynced() && condition(informer.list());
+      const found = informer.hasSynced() && condition(informer.list()[0]);
+      if (found !== false) result = found;
     } catch (error) {
       failed.abort(error);
     }
-    return result !== undefined && result !== false;
+    return result !== undefined;
   };
   const group = createTaskGroup();
   informer.start(group);
   try {
-    await withAnySignal([failed.signal, ...(signal ? [signal] : [])], (either) =>
-      Promise.race([informer.waitUntil(holds, either), group.stopped]),
-    );
-    return result as R;
+    await withAnySignal([failed.signal, ...(signal ? [signal] : [])], (either) => {
+      const held = Promise.race([informer.waitUntil(holds, either), group.stopped]);
+      return timeoutMs === undefined ? held : within(held, { clock, timeoutMs });
+    });
+    return result;
   } catch (error) {
     failed.signal.throwIfAborted();
     signal?.throwIfAborted();
@@ -53,15 +58,4 @@ export async function awaitObjects<T extends KubeObject, R>(
   } finally {
     await group.close();
   }
-}
-
-/** Works like `awaitObjects` for the one object called `name`. `condition` gets undefined while it does not exist. */
-export function awaitCondition<T extends KubeObject, R>(
-  client: ApiClient,
-  type: ResourceType<T>,
-  condition: (object: T | undefined) => R | undefined | false,
-  { name, ...options }: Omit<AwaitOptions<T>, 'fieldSelector' | 'labelSelector'> & { readonly name: string },
-): Promise<R> {
-  const fieldSelector = `metadata.name=${name.replaceAll(/[\\,=]/g, String.raw`\$&`)}`;
-  return awaitObjects(client, type, ([object]) => condition(object), { ...options, fieldSelector });
 }

@@ -6,7 +6,8 @@ import { once } from 'node:events';
 import { posix } from 'node:path';
 import { PassThrough, type Readable } from 'node:stream';
 import { type Pod, pods } from '@flotilla/api';
-import { errorCodeOf, markHandled, poll, readBytes, systemClock } from '@flotilla/base';
+import { awaitCondition } from '@flotilla/api-client';
+import { OperatingError, errorCodeOf, markHandled, readBytes } from '@flotilla/base';
 import { type ServiceState } from '../../project/cluster/project-state.ts';
 import { buildFilesPod, releaseFiles } from '../../project/cluster/file-access.ts';
 import { runInPod } from './exec.ts';
@@ -214,8 +215,6 @@ async function checkInVolume(
   throw copyFailure(`${problem}, which are all that containerd keeps of a stopped service: start the service`);
 }
 
-const pollMs = 100;
-
 /**
  * Starts a temporary pod that exposes the files of a stopped or exited replica, calls `use` with those files, and then
  * removes the pod.
@@ -252,16 +251,17 @@ async function startFilesPod(session: Session, service: ServiceState, wanted: Po
     () => `the pod for the stopped service's files has not started (${stateOf(pod).waiting?.message ?? 'Pending'})`,
   );
   try {
-    return await poll(
-      async () => {
-        pod = await api.resource(pods).get(pod.metadata, { signal });
-        const { running, terminated, waiting } = stateOf(pod);
-        const isSettled =
-          running || terminated || pod.status?.phase === 'Failed' || /Err|Invalid/.test(waiting?.reason ?? '');
-        return isSettled ? pod : undefined;
-      },
-      { clock: systemClock, signal, interval: pollMs },
-    );
+    const isSettled = (current: Pod | undefined): boolean => {
+      if (!current)
+        throw new OperatingError('COMPOSE_BUSY', "the pod for the stopped service's files was deleted: try again");
+      pod = current;
+      const { running, terminated, waiting } = stateOf(pod);
+      return (
+        Boolean(running ?? terminated) || pod.status?.phase === 'Failed' || /Err|Invalid/.test(waiting?.reason ?? '')
+      );
+    };
+    await awaitCondition(api, pods, isSettled, { ...pod.metadata, signal });
+    return pod;
   } finally {
     hide?.();
   }
