@@ -16,11 +16,10 @@ const conditions = (status: string) => [{ type: 'Ready', status }];
 async function serveParent(t: Test) {
   const api = await serveApi(t, { hasTls: true });
   api.routes.set('/version', { gitVersion: 'v1.34.0+flotilla' });
-  for (const name of ['v1alpha1.proxies.clusternet.io', 'v1alpha1.shadow'])
-    api.routes.set(`/apis/apiregistration.k8s.io/v1/apiservices/${name}`, {
-      metadata: {},
-      status: { conditions: [{ type: 'Available', status: 'True' }] },
-    });
+  const metadata = { resourceVersion: '1' };
+  const available = { metadata: { name: 'hub' }, status: { conditions: [{ type: 'Available', status: 'True' }] } };
+  api.routes.set('/apis/apiregistration.k8s.io/v1/apiservices', { metadata, items: [available] });
+  api.routes.set('/apis/clusters.clusternet.io/v1beta1/clusterregistrationrequests', { metadata, items: [] });
   api.routes.set(`${hub}/registrations`, { namespace: 'own', token: 'child-token' });
   api.routes.set(child, { metadata: {}, status: { conditions: conditions('True') } });
   await api.put({ kind: 'ClusterRole', metadata: { name: 'cluster-admin' } });
