@@ -6,6 +6,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
   chmodSync,
+  chownSync,
   copyFileSync,
   existsSync,
   mkdirSync,
@@ -20,6 +21,7 @@ import { needs } from '@flotilla/base/test/support/machine-abilities';
 import { removeTree } from '@flotilla/linux';
 import { type Commands, commandsIn } from '../../support/hosts/commands.ts';
 import { root } from '../../support/readme.ts';
+import { runDirectory } from '../../support/runner/run-directory.ts';
 import { missingTools } from '../../support/tools.ts';
 import type { Profile } from './profiles.ts';
 
@@ -116,7 +118,15 @@ function createRootFiles(files: string, { isMinimal }: Profile): void {
     if (applet !== 'busybox') symlinkSync('busybox', join(files, 'usr/bin', applet));
 }
 
-function listMounts(bundle: string, { isMinimal }: Profile): readonly object[] {
+/** Returns the cache of compiled code that this process's containers share for one user. The first finds it empty. */
+function createCodeCache(uid: number): string {
+  const directory = join(runDirectory(), `code-${uid}`);
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  chownSync(directory, uid, uid);
+  return directory;
+}
+
+function listMounts(bundle: string, { isMinimal, uid }: Profile): readonly object[] {
   const mount = (type: string, destination: string, ...options: readonly string[]) => ({
     type,
     source: type,
@@ -133,6 +143,7 @@ function listMounts(bundle: string, { isMinimal }: Profile): readonly object[] {
     mount('sysfs', '/sys', 'ro'),
     mount('cgroup', '/sys/fs/cgroup', 'ro'),
     ...system.filter(existsSync).map((path) => bind(path)),
+    { ...mount('bind', `/tmp/flotilla-code-${uid}`, 'rbind'), source: createCodeCache(uid) },
     bind(process.execPath, '/opt/bin/node'),
     bind(join(locate('npm'), '../..'), '/opt/npm'),
     mount(
@@ -150,7 +161,8 @@ function listMounts(bundle: string, { isMinimal }: Profile): readonly object[] {
 /** Returns the container's OCI runtime spec. Its first process reads standard input, and exits at its end. */
 function buildSpec(bundle: string, profile: Profile): object {
   const { uid, isDocker, allowsNamespaces } = profile;
-  const env = { PATH: '/opt/bin:/usr/sbin:/usr/bin', HOME: home, ...profile.env };
+  const { FLOTILLA_OPTIMIZE_LATE = '' } = process.env;
+  const env = { PATH: '/opt/bin:/usr/sbin:/usr/bin', HOME: home, FLOTILLA_OPTIMIZE_LATE, ...profile.env };
   const held = uid === 0 ? dockerCapabilities : [];
   return {
     ociVersion: '1.0.2',

@@ -26,6 +26,7 @@ const formerFailures: Readonly<Record<Name, Readonly<Record<string, readonly str
   },
 };
 
+const lean = '--import=./dist-test/support/runner/lean-process.js';
 const onPath = commandsUnder('The `flotilla` command').join('\n');
 const type = (container: Container, ...lines: readonly string[]) => container.sh([onPath, ...lines].join('\n'));
 
@@ -106,7 +107,7 @@ for (const name of Object.keys(profiles) as Name[]) {
       await testFirstScreen(t, container, name);
       for (const [directory, files] of Object.entries(formerFailures[name])) {
         for (const file of files)
-          await t.resolves(container.sh(`node packages/${directory}/dist-test/${file}.test.js`), file);
+          await t.resolves(container.sh(`node ${lean} packages/${directory}/dist-test/${file}.test.js`), file);
       }
     },
   );
