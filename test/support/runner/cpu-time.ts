@@ -8,7 +8,8 @@ let countedSeconds = 0;
 
 /**
  * Returns the CPU time of the child processes that have exited since the last call, including the descendants that they
- * waited for. Only Linux reports it, so the result is 0 elsewhere.
+ * waited for. That leaves out the daemons that end with their test host. Only Linux reports it, so the result is 0
+ * elsewhere.
  */
 export function takeChildCpuSeconds(): number {
   if (process.platform !== 'linux') return 0;

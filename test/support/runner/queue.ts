@@ -1,8 +1,8 @@
 /**
  * Runs one job on each core. Many tests spend most of their time waiting, so further jobs start while the machine is
- * measured to be idle, up to three for each core, or two beside a whole cluster.
+ * measured to be idle, up to three for each core.
  */
-import { cpus } from 'node:os';
+import { cpus, getPriority } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { recordedSeconds } from './cpu-time.ts';
 import type { Job } from './jobs.ts';
@@ -10,6 +10,8 @@ import { isLong } from './suites.ts';
 
 const idleSampleMs = 400;
 const minIdleCores = 0.5;
+/** The consecutive idle samples that show that a cluster is waiting, and not merely between two bursts of load. */
+const lastingIdleSamples = 5;
 
 /** These files check how soon a cluster of several machines recovers, which takes two cores. */
 const twoCoreFiles = ['test/chaos/cluster/chaos.long.test.ts', 'test/e2e/machines/failover.long.test.ts'];
@@ -33,21 +35,26 @@ export function orderJobs(jobs: readonly Job[]): readonly Job[] {
 interface Load {
   readonly running: readonly Job[];
   readonly cores: number;
-  readonly idleCores: number;
+  /** The number of consecutive samples that have found the machine idle since the last job started. */
+  readonly idleSamples: number;
 }
 
 /** Returns the job in `waiting` to start next, or undefined if none may start now. */
-export function nextJob(waiting: readonly Job[], { running, cores, idleCores }: Load): Job | undefined {
-  const maxPerCore = running.some(runsCluster) ? 2 : 3;
-  const limit = idleCores >= minIdleCores ? maxPerCore * cores : cores;
+export function nextJob(waiting: readonly Job[], { running, cores, idleSamples }: Load): Job | undefined {
+  const maxPerCore = running.some(runsCluster) && idleSamples < lastingIdleSamples ? 2 : 3;
+  const limit = idleSamples > 0 ? maxPerCore * cores : cores;
   if (running.length >= limit || (cores <= 2 && running.some(needsTwoCores))) return undefined;
   const admitsCluster = running.filter(runsCluster).length < cores;
   return waiting.find((job) => admitsCluster || !runsCluster(job));
 }
 
-/** Measures for `idleSampleMs`, and returns the average number of idle cores during that time. */
+/**
+ * Measures for `idleSampleMs`, and returns the average number of idle cores during that time. Work of a lower priority,
+ * such as CI's `make check`, counts as idle time, because it yields to the tests.
+ */
 async function sampleIdleCores(signal: AbortSignal): Promise<number> {
-  const idleMs = (): number => cpus().reduce((sum, { times }) => sum + times.idle, 0);
+  const outranksNice = getPriority() <= 0;
+  const idleMs = (): number => cpus().reduce((sum, { times }) => sum + times.idle + (outranksNice ? times.nice : 0), 0);
   const [before, startMs] = [idleMs(), performance.now()];
   await sleep(idleSampleMs, undefined, { signal });
   return (idleMs() - before) / (performance.now() - startMs);
@@ -57,20 +64,21 @@ async function sampleIdleCores(signal: AbortSignal): Promise<number> {
 export async function runQueue(jobs: readonly Job[], cores: number, run: (job: Job) => Promise<void>): Promise<void> {
   const waiting = [...orderJobs(jobs)];
   const running = new Map<Job, Promise<unknown>>();
-  let idleCores = 0;
+  let idleSamples = 0;
   while (waiting.length > 0) {
-    const job = nextJob(waiting, { running: [...running.keys()], cores, idleCores });
+    const job = nextJob(waiting, { running: [...running.keys()], cores, idleSamples });
     if (job) {
       waiting.splice(waiting.indexOf(job), 1);
       const ended = run(job).then(() => running.delete(job));
       running.set(job, ended);
-      idleCores = 0;
+      idleSamples = 0;
       continue;
     }
     const sampling = new AbortController();
-    const oneEnded = Promise.race(running.values()).then(() => 0);
-    idleCores = await Promise.race([sampleIdleCores(sampling.signal), oneEnded]);
+    const oneEnded = Promise.race(running.values()).then(() => undefined);
+    const idleCores = await Promise.race([sampleIdleCores(sampling.signal), oneEnded]);
     sampling.abort();
+    if (idleCores !== undefined) idleSamples = idleCores >= minIdleCores ? idleSamples + 1 : 0;
   }
   await Promise.all(running.values());
 }

@@ -39,14 +39,16 @@ t.test('runQueue runs each job once, the heaviest first', async (t) => {
 });
 
 t.test('more jobs than cores run only while the machine is idle', async (t) => {
-  const next = (running: readonly Job[], idleCores: number, cores = 2) =>
-    nextJob([cluster, unit], { running, idleCores, cores });
+  const next = (running: readonly Job[], idleSamples: number, cores = 2) =>
+    nextJob([cluster, unit], { running, idleSamples, cores });
   t.equal(next([unit], 0), cluster);
   t.equal(next([unit, unit], 0), undefined);
   t.equal(next([unit, unit], 1), cluster);
-  t.equal(next([cluster, unit, unit, unit], 2), undefined, 'two jobs for each core at most beside a cluster');
+  t.equal(next([cluster, unit, unit, unit], 2), undefined, 'two jobs for each core beside a cluster');
+  t.equal(next([cluster, cluster, unit, unit], 5), unit, 'unless the machine stays idle');
+  t.equal(next([cluster, cluster, unit, unit, unit, unit], 50), undefined);
   t.equal(next([unit, unit, unit, unit], 2), cluster);
-  t.equal(next([unit, unit, unit, unit, unit, unit], 2), undefined, 'and three otherwise');
+  t.equal(next([unit, unit, unit, unit, unit, unit], 2), undefined, 'three jobs for each core at most');
   t.equal(next([cluster, cluster], 1), unit, 'one cluster for each core at most');
   t.equal(next([chaos], 2), undefined, 'a job that needs two cores runs alone');
   t.equal(next([chaos], 2, 4), cluster);
