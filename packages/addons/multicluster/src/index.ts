@@ -24,7 +24,7 @@ export {
   hubInstallationObjects,
 } from './hub/installation.ts';
 export { type JoinOptions, deregister, forgetParent, joinParent, untilConnected } from './membership/child.ts';
-export { accessAt, createInvitation, parseInvitation } from './membership/invitation.ts';
+export { createInvitation, parseInvitation } from './membership/invitation.ts';
 export { type Membership, readMembership } from './membership/membership.ts';
 export { checkParent, enableParent, findChild, listChildren, removeChild } from './membership/parent.ts';
 export { runAgentEnd } from './tunnel/tunnel.ts';

@@ -8,7 +8,7 @@ import {
   type ApiClient,
   type ResourceType,
   createInformer,
-  isAlreadyExists,
+  unlessAlreadyExists,
   unlessNotFound,
 } from '@flotilla/api-client';
 import { type Clock, createTaskGroup, errorMessageOf, poll, repeat } from '@flotilla/base';
@@ -91,12 +91,7 @@ export function startGangs(api: ApiClient, uid: string, clock: Clock): Gangs {
 
   const create = async (objects: readonly Wanted[], signal: AbortSignal): Promise<void> => {
     for (const [type, object] of objects) {
-      await api
-        .resource(type)
-        .create(object, { signal })
-        .catch((error: unknown) => {
-          if (!isAlreadyExists(error)) throw error;
-        });
+      await unlessAlreadyExists(api.resource(type).create(object, { signal }));
     }
   };
   const remove = async (objects: Wanted[], signal: AbortSignal): Promise<void> => {

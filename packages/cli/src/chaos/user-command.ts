@@ -1,5 +1,5 @@
 /** Runs the COMMAND of `flotilla chaos -- COMMAND` in a process group of its own, so that its children end with it. */
-import { OperatingError, errorCodeOf, errorMessageOf, systemClock } from '@flotilla/base';
+import { OperatingError, errorMessageOf, systemClock, tolerate } from '@flotilla/base';
 import { spawnConfirmed } from '@flotilla/base/child-process';
 import { type KnownProcess, processIdentity } from '@flotilla/cluster';
 
@@ -44,9 +44,5 @@ export async function startCommand({ argv: [file = '', ...args], env, outputFd }
 
 /** Signals a process group, unless its leader has exited. */
 export function signalGroup({ pid, identity }: KnownProcess, signal: NodeJS.Signals): void {
-  try {
-    if (processIdentity(pid) === identity) process.kill(-pid, signal);
-  } catch (error) {
-    if (errorCodeOf(error) !== 'ESRCH') throw error;
-  }
+  if (processIdentity(pid) === identity) tolerate(['ESRCH'], () => process.kill(-pid, signal));
 }

@@ -5,9 +5,9 @@ import { hostname } from 'node:os';
 import {
   type ApiClient,
   type KubeconfigOptions,
-  isForbidden,
   loadKubeconfig,
   setAddons,
+  unlessForbidden,
   waitForControllers,
 } from '@flotilla/api-client';
 import {
@@ -119,11 +119,9 @@ export async function list({ client, say }: Session): Promise<void> {
 }
 
 export async function printKubeconfig({ client, access, say }: Session, name: string): Promise<void> {
-  await addon.findChild(client, name).catch((error: unknown) => {
-    // Ignore a Forbidden error, because a user who may access one child cluster is not necessarily allowed to list all
-    // children.
-    if (!isForbidden(error)) throw error;
-  });
+  // Ignore a Forbidden error, because a user who may access one child cluster is not necessarily allowed to list all
+  // children.
+  await unlessForbidden(addon.findChild(client, name));
   const server = `${new URL(access.server).origin}${addon.socketPath(encodeURIComponent(name))}/proxy/direct`;
   say(JSON.stringify(addon.kubeconfigFor({ ...access, server }, name), undefined, 2));
 }

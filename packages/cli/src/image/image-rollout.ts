@@ -9,7 +9,7 @@ import {
   compileLabelSelector,
 } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { errorCodeOf } from '@flotilla/base';
+import { tolerate } from '@flotilla/base';
 import { formatImageName, parseImageName } from '@flotilla/oci';
 import type { BuiltImage } from '@flotilla/oci/build';
 import { withClient } from '../cluster-choice/with-client.ts';
@@ -66,11 +66,6 @@ async function rollKind(
 
 function usersIn(spec: PodSpec | undefined, { names }: BuiltImage) {
   return [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])].filter(({ image = '' }) => {
-    try {
-      return names.includes(formatImageName(parseImageName(image)));
-    } catch (error) {
-      if (errorCodeOf(error) !== 'IMAGE_NAME_INVALID') throw error;
-      return false;
-    }
+    return tolerate(['IMAGE_NAME_INVALID'], () => names.includes(formatImageName(parseImageName(image)))) ?? false;
   });
 }

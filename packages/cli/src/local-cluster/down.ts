@@ -3,7 +3,7 @@
  * Meanwhile it shows which pods are slow to exit.
  */
 import { basename, dirname } from 'node:path';
-import { OperatingError, errorCodeOf } from '@flotilla/base';
+import { OperatingError, tolerate } from '@flotilla/base';
 import {
   type PodWait,
   type RunningCluster,
@@ -45,7 +45,8 @@ export async function runDown(choice: ClusterChoice, podWait: PodWait): Promise<
   // Connect to the kubelets before signaling the supervisor, which stops the pods, so that this command misses none of
   // the pods' shutdown progress.
   const shutdown = await openPodShutdown(nodeDirectories(stateDirectoryAt(dirname(running.kubeconfig))), podWait);
-  askToStop(running.pid);
+  // ESRCH is not an error here: it means that the supervisor has just exited.
+  tolerate(['ESRCH'], () => process.kill(running.pid, 'SIGTERM'));
   await shutdown.follow();
   await waitForSupervisor(running, shutdown.unreached, podWait);
   return running.cluster;
@@ -90,13 +91,4 @@ export async function removeService(choice: ClusterChoice, podWait: PodWait): Pr
   const cluster = basename(state.root);
   if (readRunning(state.running)) await runDown({ ...choice, cluster }, podWait);
   return `cluster ${cluster} is down, and ${(await uninstallService(state)) ? 'its service is removed' : 'has no service'}`;
-}
-
-function askToStop(pid: number): void {
-  try {
-    process.kill(pid, 'SIGTERM');
-  } catch (error) {
-    // ESRCH is not an error here: it means that the supervisor has just exited.
-    if (errorCodeOf(error) !== 'ESRCH') throw error;
-  }
 }

@@ -4,7 +4,7 @@
 import type { Event, Ingress, KubeObject, Service } from '@flotilla/api';
 import { ingressUrls, portUrl, serviceProblem, serviceUrls } from '@flotilla/api/urls';
 import { OperatingError, errorCodeOf, dialTcp, errorMessageOf, poll, systemClock, timeoutSignal } from '@flotilla/base';
-import { type ApiClient, isForbidden } from '@flotilla/api-client';
+import { type ApiClient, unlessForbidden } from '@flotilla/api-client';
 import { ingressLine, serviceLine } from '../view/urls.ts';
 
 /**
@@ -60,11 +60,8 @@ async function withBalancerPorts({ client }: Scope, ingress: Ingress): Promise<{
   const [entry] = ingress.status?.loadBalancer?.ingress ?? [];
   const ip = entry?.ip;
   if (ip?.startsWith('127.') !== true || entry?.ports !== undefined) return { ingress };
-  const services = await list<Service>({ client, namespace: '' }, 'services').catch((error: unknown) => {
-    // If the user may not list Services in all namespaces, use the Ingress's status unchanged.
-    if (isForbidden(error)) return [];
-    throw error;
-  });
+  // If the user may not list Services in all namespaces, use the Ingress's status unchanged.
+  const services = (await unlessForbidden(list<Service>({ client, namespace: '' }, 'services'))) ?? [];
   const served = services
     .filter(({ spec }) => spec.ports?.some(({ port }) => port === 80))
     .flatMap((service) => serviceUrls(service).map((url) => new URL(url)))

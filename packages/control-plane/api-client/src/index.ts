@@ -17,7 +17,7 @@ export {
   clientOver,
   createRestClient,
 } from './client/client.ts';
-export { type RenewableClient, createApiClient, createRenewableClient } from './client/open-client.ts';
+export { createApiClient, createRenewableClient } from './client/open-client.ts';
 export type { Manifest, ManifestValue, QuantityField, QuantityValue } from './client/manifest.ts';
 export type { CallObserver } from './transport/observed-transport.ts';
 export type { LogSink } from './log-sink.ts';
@@ -26,7 +26,6 @@ export { isRenewableFence } from './transport/renewable-fence.ts';
 export type { Replication } from './election/election.ts';
 export {
   ApiError,
-  apiUnimplemented,
   apiUnreachable,
   isAlreadyExists,
   isConflict,
@@ -36,10 +35,11 @@ export {
   isLeaderFenced,
   isNamespaceTerminating,
   isNotFound,
-  isResourceVersionTooLarge,
   isTooManyRequests,
   isUnimplemented,
   isUnreachable,
+  unlessAlreadyExists,
+  unlessForbidden,
   unlessNotFound,
 } from './transport/errors.ts';
 export {
@@ -84,9 +84,9 @@ export {
   type LeaderTerm,
   createLeaderElector,
 } from './election/leader-elector.ts';
-export { type MemoryCall, type MemoryServer, type MemoryVerb, createMemoryServer } from './memory/memory-server.ts';
+export { type MemoryCall, type MemoryServer, createMemoryServer } from './memory/memory-server.ts';
 export { type Discovery, type ServedResource, discoverResources } from './client/served-resources.ts';
-export { type PodBinding, bindPod, evictPod, readScale, writeScale } from './client/subresources.ts';
+export { bindPod, evictPod, readScale, writeScale } from './client/subresources.ts';
 export {
   type BearerToken,
   type CallOptions,

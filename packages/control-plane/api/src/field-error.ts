@@ -5,7 +5,7 @@
 import { isRecord, stringifyExactJson } from '@flotilla/base';
 
 /** The type of a field error. It appears as the `reason` of one cause in an `Invalid` Status. */
-export type FieldErrorType =
+type FieldErrorType =
   | 'FieldValueNotFound'
   | 'FieldValueRequired'
   | 'FieldValueDuplicate'

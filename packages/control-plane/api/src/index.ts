@@ -11,7 +11,6 @@ export {
   authorizerType,
   authorizerValue,
   PendingDecision,
-  resourceCheckType,
   resourceCheckValue,
 } from './expressions/library/authorizer.ts';
 export type { Answers, Decision, AuthorizationCheck } from './expressions/library/authorizer.ts';
@@ -19,23 +18,15 @@ export { celValueToJson } from './expressions/patch-types.ts';
 export { parseAmounts, subtractAmounts, toResourceList, addAmounts } from './amounts.ts';
 export type { Amounts } from './amounts.ts';
 export { findCondition, isReady } from './conditions.ts';
-export { compiledCodec } from './schema/codec.ts';
 export type { Codec } from './schema/codec.ts';
 export { bodyType, decodeObject, decodeBody, sameWhenStored } from './decode-body.ts';
 export type { BodyType, FieldValidation } from './decode-body.ts';
 export { groupDiscoveryList } from './discovery/aggregated.ts';
-export type {
-  SubresourceDiscovery,
-  ResourceDiscovery,
-  VersionDiscovery,
-  GroupDiscovery,
-  GroupDiscoveryList,
-} from './discovery/aggregated.ts';
+export type { ResourceDiscovery, GroupDiscovery, GroupDiscoveryList } from './discovery/aggregated.ts';
 export { discoveredResources } from './discovery/listed-resources.ts';
 export { groupsInOrder } from './discovery/priority.ts';
 export type { Priority, VersionOfGroup } from './discovery/priority.ts';
 export { apiVersions, apiGroupList, apiGroup, apiResourceList } from './discovery/legacy.ts';
-export type { ApiVersions, ApiGroup, ApiResource } from './discovery/legacy.ts';
 export { humanDuration, age } from './units/duration.ts';
 export {
   fieldErrorText,
@@ -43,9 +34,8 @@ export {
   invalidField,
   forbidden as forbiddenField,
   notSupported as unsupportedField,
-  duplicateField,
 } from './field-error.ts';
-export type { FieldErrorType, FieldError } from './field-error.ts';
+export type { FieldError } from './field-error.ts';
 export { parsePercent, scaledValue } from './units/int-or-percent.ts';
 export { gitVersion, kubernetesVersion } from './kubernetes-version.ts';
 export {
@@ -56,7 +46,7 @@ export {
   derivedFromKinds,
 } from './registration/kind-registry.ts';
 export type { KindRegistry, LiveKinds } from './registration/kind-registry.ts';
-export type { GroupVersionKind, GroupVersionResource, CellContext, Cell, Column, Conversion, Kind } from './kind.ts';
+export type { GroupVersionKind, GroupVersionResource, Cell, Column, Conversion, Kind } from './kind.ts';
 export { defineKind } from './registration/define-kind.ts';
 export {
   mutatingWebhookConfigurations,
@@ -165,12 +155,10 @@ export { runtimeClasses } from './kinds/node/runtime-class.ts';
 export { priorityClasses, userPriorityMax } from './kinds/scheduling/priority-class.ts';
 export { storageClasses } from './kinds/storage/storage-class.ts';
 export { deepEqual, inOrder } from './object-rules.ts';
-export { listModel } from './object.ts';
 export type * from './object.ts';
 export { loadDescriptions } from './openapi/descriptions.ts';
 export type { Descriptions } from './openapi/descriptions.ts';
 export { openApiDocument, openApiPath } from './openapi/document.ts';
-export type { OpenApiDocument } from './openapi/document.ts';
 export { type Steps, atOnce } from './steps.ts';
 export { openApiV2Document } from './openapi/v2/document.ts';
 export type {
@@ -183,7 +171,7 @@ export type {
 } from './openapi/v2/shape.ts';
 export { controllerReference, controllerOf, isControlledBy } from './owner.ts';
 export { jsonMaxDepth, parseJson } from './schema/parse-json.ts';
-export { FailedTest, jsonPatchMaxOperations, applyJsonPatch } from './patch/json-patch.ts';
+export { FailedTest, applyJsonPatch } from './patch/json-patch.ts';
 export { applyMergePatch } from './patch/merge-patch.ts';
 export { applyPatchType, patchObject } from './patch/patch-object.ts';
 export type { PatchType, PatchRequest } from './patch/patch-object.ts';
@@ -204,7 +192,6 @@ export { type NamedObjects, namedObjects } from './pod/named-objects.ts';
 export { podResources } from './pod/total-requests.ts';
 export { podTemplateHash, stableJson } from './pod/template-hash.ts';
 export { podSummary } from './pod/pod-summary.ts';
-export type { PodSummary } from './pod/pod-summary.ts';
 export { decodeProtobuf } from './protobuf/decode.ts';
 export {
   encodeProtobuf,
@@ -218,8 +205,6 @@ export { fromKubeApiserver, isProtobuf } from './storage/kube-apiserver.ts';
 export { protobufMaxFields } from './protobuf/wire-reader.ts';
 export { withPodLevelDefaults } from './pod/pod-level-defaults.ts';
 export { batchResources, isBatchPod, productionPriority, qosClassOf } from './pod/qos.ts';
-export type { QosClass } from './pod/qos.ts';
-export { envFieldPaths, fieldPathSubscript } from './pod/validation/env.ts';
 export {
   parseQuantity,
   formatQuantity,
@@ -230,7 +215,7 @@ export {
   quantityUnits,
   quantityMillis,
 } from './units/quantity.ts';
-export type { QuantityNotation, Quantity } from './units/quantity.ts';
+export type { Quantity } from './units/quantity.ts';
 export { attributesClassNamesOf, isCounted, isInScope, missingForQuota } from './quota/scopes.ts';
 export { type DeviceContext, claimedPodName } from './quota/devices.ts';
 export { countsTowards, isResourceClaims, quotaUsage } from './quota/usage.ts';
@@ -264,9 +249,9 @@ export { customResourceDefinitions } from './kinds/apiextensions/custom-resource
 export { decode, fillNullLists } from './schema/decode.ts';
 export type { Decoded } from './schema/decode.ts';
 export { loadModel } from './schema/model-of.ts';
-export type { Field, Model, Schema, TypeOf } from './schema/schema.ts';
+export type { Field, Model, Schema } from './schema/schema.ts';
 export { parseFieldSelector, matchesFields } from './selector/field-selector.ts';
-export type { FieldRequirement, FieldRequirements } from './selector/field-selector.ts';
+export type { FieldRequirements } from './selector/field-selector.ts';
 export {
   everything,
   nothing,
@@ -276,7 +261,7 @@ export {
   compileLabelSelector,
   labelSelectorText,
 } from './selector/label-selector.ts';
-export type { LabelOperator, LabelRequirement, LabelRequirements } from './selector/label-selector.ts';
+export type { LabelOperator, LabelRequirements } from './selector/label-selector.ts';
 export { parseLabelSelector } from './selector/parse-label-selector.ts';
 export { type SelectorResult, compileDeviceSelector } from './scheduling/device-selector.ts';
 export { namedNodes, requiredNodeMatcher, selectorMatcher, termMatcher } from './scheduling/node-selector.ts';
@@ -285,8 +270,8 @@ export { tolerates } from './scheduling/toleration.ts';
 export type { ClaimPlace, ComposeService, DashboardAnswers } from './explain/dashboard-answers.ts';
 export { type Readiness, assessReadiness } from './readiness.ts';
 export { queryFlag } from './query-flag.ts';
-export type { FieldLabels, Part, Resource, Strategy, Subresource, Verb } from './resource.ts';
-export { byVersion, isStorageVersion, servedColumns, servedSubresources, servesVerb } from './served-version.ts';
+export type { Part, Resource, Subresource, Verb } from './resource.ts';
+export { byVersion, servedColumns, servedSubresources, servesVerb } from './served-version.ts';
 export {
   addressHolder,
   defaultEnforceAnnotation,
@@ -317,7 +302,6 @@ export {
   publicAddressesOf,
 } from './service/published-addresses.ts';
 export {
-  type CauseReason,
   type StatusReason,
   ApiError,
   alreadyExists,
@@ -352,7 +336,7 @@ export {
 } from './status.ts';
 export type { GroupResource } from './status.ts';
 export { buildTable } from './table.ts';
-export type { IncludeObject, ColumnDefinition, TableRow, Table, TableOptions } from './table.ts';
+export type { IncludeObject, Table } from './table.ts';
 export { kinds, builtinKinds } from './kinds/index.ts';
 export type * from './stats-summary.ts';
 export type * from './store-members.ts';
@@ -409,7 +393,7 @@ export {
   subtractFieldSet,
   unionOfAll,
 } from './apply/field-set.ts';
-export type { Configuration, TrackedWrite } from './apply/managed-fields.ts';
+export type { Configuration } from './apply/managed-fields.ts';
 export type { Manager, Writer } from './apply/managers.ts';
 export {
   addonProblem,
@@ -485,7 +469,6 @@ export {
 } from './volume/volume-match.ts';
 export {
   type DockerHealthcheck,
-  type HealthcheckRequest,
   type Probes,
   healthcheckProbes,
   secondsToBecomeHealthy,

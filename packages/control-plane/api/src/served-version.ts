@@ -7,7 +7,7 @@ import type { Column, Kind } from './kind.ts';
 import type { Subresource } from './resource.ts';
 
 /** Whether this kind is the storage version. */
-export function isStorageVersion(kind: Kind): boolean {
+function isStorageVersion(kind: Kind): boolean {
   return kind.resource.versions[0] === kind;
 }
 

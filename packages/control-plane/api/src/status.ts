@@ -36,7 +36,7 @@ export const statusCodes = {
 export type StatusReason = keyof typeof statusCodes;
 
 /** The Status cause types of Kubernetes other than field errors. */
-export type CauseReason =
+type CauseReason =
   | 'ResourceVersionTooLarge'
   | 'NamespaceTerminating'
   | 'DisruptionBudget'

@@ -5,7 +5,7 @@ import type { Cell, Column, Kind } from './kind.ts';
 /** How much of the object each row includes: the query parameter `includeObject`. */
 export type IncludeObject = 'None' | 'Metadata' | 'Object';
 
-export interface ColumnDefinition {
+interface ColumnDefinition {
   readonly name: string;
   readonly type: string;
   readonly format: string;
@@ -13,7 +13,7 @@ export interface ColumnDefinition {
   readonly priority: number;
 }
 
-export interface TableRow {
+interface TableRow {
   readonly cells: readonly Cell[];
   readonly object?: unknown;
 }
@@ -27,7 +27,7 @@ export interface Table {
   readonly rows: readonly TableRow[];
 }
 
-export interface TableOptions {
+interface TableOptions {
   readonly metadata: ListMeta;
   readonly nowMs: number;
   readonly includeObject: IncludeObject;

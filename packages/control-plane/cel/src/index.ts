@@ -3,14 +3,7 @@ export type { Scope } from './checker/check.ts';
 export type { DeclaredSize } from './checker/estimate.ts';
 export { objectTouchesMax } from './cost/meter.ts';
 export { type Environment, type Extensions, createEnvironment } from './environment.ts';
-export {
-  type Compiled,
-  type Evaluated,
-  type Program,
-  type Variables,
-  compileExpression,
-  isProgram,
-} from './program.ts';
+export { type Compiled, type Program, type Variables, compileExpression, isProgram } from './program.ts';
 export { literalPatterns } from './syntax/literal-patterns.ts';
 export { isKeyword } from './syntax/parser.ts';
 export * as types from './types/type.ts';

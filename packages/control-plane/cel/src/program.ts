@@ -14,7 +14,7 @@ import { createFailure, type Value } from './values/value.ts';
 /** Returns the value of a variable, or undefined if the variable is unbound. */
 export type Variables = (name: string) => Value | undefined;
 
-export interface Evaluated {
+interface Evaluated {
   readonly value: Value;
   /** The actual cost of the evaluation, in Kubernetes' cost units. It is set even if the evaluation failed. */
   readonly cost: number;

@@ -5,8 +5,7 @@
 export type { ControllerSettings } from './framework/settings.ts';
 export { unknownControllers } from './all-controllers.ts';
 export { type ControllersOptions, type RunningControllers, startControllers } from './start-controllers.ts';
-export type { ControllerHealth } from './health/board.ts';
-export { parseClusterCidrs, controllersOptions } from './options.ts';
+export { parseClusterCidrs } from './options.ts';
 export { localCloud } from './cloud/local.ts';
 export { nodePortsCloud } from './cloud/node-ports.ts';
 export type { CloudProvider, ClusterView, Instance, Instances, LoadBalancers } from './cloud/provider.ts';

@@ -2,9 +2,8 @@
  * The public API of the scheduler package: the plugin framework, Kubernetes' standard plugins, and the scheduler
  * component.
  */
-export { type ProfilePlan, composeProfile, planProfile } from './config/compose-profile.ts';
+export { composeProfile, planProfile } from './config/compose-profile.ts';
 export {
-  type ProfileConfiguration,
   type SchedulerConfiguration,
   defaultConfiguration,
   defaultProfileConfiguration,
@@ -45,20 +44,18 @@ export {
   type PreScoreResult,
   type QueuedPod,
   type UnschedulablePod,
-  maxNodeScore,
 } from './framework/plugin.ts';
-export { type Profile, type WeightedPlugin, createProfile } from './framework/profile.ts';
+export { type Profile, createProfile } from './framework/profile.ts';
 export type { Diagnosis, PluginRejection, Rejection, Shortfall } from './framework/rejection.ts';
-export { type CycleResult, type CyclesInput, SchedulingCycles } from './framework/scheduling-cycle.ts';
+export { SchedulingCycles } from './framework/scheduling-cycle.ts';
 export { leanPod } from './nodes/lean-pod.ts';
 export { NodeTable, type Place } from './nodes/node-table.ts';
 export type { PodRequests, Requests } from './nodes/pod-requests.ts';
 export type { ResourceColumn } from './nodes/resource-columns.ts';
-export { schedulerOptionTable } from './options.ts';
-export { type SchedulingQueue, type SchedulingQueueOptions, createSchedulingQueue } from './queue/scheduling-queue.ts';
+export { createSchedulingQueue } from './queue/scheduling-queue.ts';
 export { type Compaction, type Packer, compact, createSchedulerPacker } from './simulation/compaction.ts';
 export type { Failure } from './simulation/failures.ts';
 export { type Change, type ComingPod, type Analysis, type Simulation, simulate } from './simulation/simulate.ts';
 export type { Outcome } from './simulation/simulated-scheduler.ts';
 export type { NodeUsage } from './simulation/usage.ts';
-export { type RunningScheduler, type StartSchedulerOptions, startScheduler } from './start.ts';
+export { startScheduler } from './start.ts';

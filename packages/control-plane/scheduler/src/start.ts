@@ -37,7 +37,7 @@ import { leanPod } from './nodes/lean-pod.ts';
 import { createPodReports } from './pod-reports.ts';
 import { runScheduler } from './scheduler.ts';
 
-export interface StartSchedulerOptions {
+interface StartSchedulerOptions {
   /** The API client. The caller must close it after closing the scheduler. */
   readonly client: ApiClient;
   /** This replica's identity in leader election. It must be unique for each process. */
@@ -60,7 +60,7 @@ export interface StartSchedulerOptions {
   readonly logger?: Logger;
 }
 
-export interface RunningScheduler extends Running {
+interface RunningScheduler extends Running {
   readonly isLeader: boolean;
   /**
    * Returns all pods in the cluster, reduced to the fields that scheduling reads. This also works on a standby replica.

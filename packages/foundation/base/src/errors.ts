@@ -32,6 +32,26 @@ export function errorCodeOf(thrown: unknown): string | undefined {
   return typeof thrown.code === 'string' ? thrown.code : undefined;
 }
 
+/** Returns the result of `work`, or undefined if it throws an error with one of the codes, such as `ENOENT`. */
+export function tolerate<T>(codes: readonly string[], work: () => T): T | undefined {
+  try {
+    return work();
+  } catch (error) {
+    if (codes.includes(errorCodeOf(error) ?? '')) return undefined;
+    throw error;
+  }
+}
+
+/** Like `tolerate`, for work that returns a promise. */
+export async function tolerateAsync<T>(codes: readonly string[], work: () => Promise<T>): Promise<T | undefined> {
+  try {
+    return await work();
+  } catch (error) {
+    if (codes.includes(errorCodeOf(error) ?? '')) return undefined;
+    throw error;
+  }
+}
+
 /**
  * Prevents an unhandled rejection for a promise that is awaited later, or only by some callers. Code that awaits the
  * promise still receives the error. Do not use it for a promise that is never awaited, because the error would be lost.

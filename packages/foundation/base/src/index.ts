@@ -8,17 +8,7 @@ export { type Backoff, type BackoffOptions, createBackoff } from './async/backof
 export { type EndStep, allEnded, endAfter, endAll } from './async/end-all.ts';
 export { type Running, type TaskGroup, createTaskGroup } from './async/task-group.ts';
 export { type KeyedLock, type Lock, createKeyedLock, createLock } from './async/lock.ts';
-export {
-  type Delays,
-  type FailureWarning,
-  type NextRound,
-  type RepeatOptions,
-  Wakeup,
-  poll,
-  repeat,
-  retry,
-  within,
-} from './async/retry.ts';
+export { type Delays, type NextRound, type RepeatOptions, Wakeup, poll, repeat, retry, within } from './async/retry.ts';
 export { type Pacer, createPacer, deferToEventLoop, yieldToEventLoop } from './async/pacer.ts';
 export { atIterationEnd, behindPromises, withoutBatching } from './async/iteration-end.ts';
 export { answerProgressProbes, hungAfterMs, watchProgress } from './async/progress-watchdog.ts';
@@ -39,16 +29,11 @@ export {
 export { type Account, ClientBudget } from './limits/client-budget.ts';
 export { type BoundedMap, createBoundedMap, memoizeRecent, memoizedWeakly } from './cache/bounded-map.ts';
 export { InFlightMap } from './cache/in-flight-map.ts';
-export { type TtlCache, type TtlCacheOptions, createTtlCache } from './cache/ttl-cache.ts';
+export { createTtlCache } from './cache/ttl-cache.ts';
 export {
-  type BooleanOption,
-  type IntegerOption,
-  type ListOption,
   type Option,
   type OptionTable,
   type OptionValues,
-  type ParseInput,
-  type StringOption,
   describeOptions,
   environmentName,
   parseBoolean,
@@ -62,7 +47,15 @@ export { writeOutputFile } from './disk/output-file.ts';
 export { removeIfEmpty, removeOwnTree } from './disk/remove-tree.ts';
 export { sizeText } from './disk/size-text.ts';
 export { syncDirectory } from './disk/sync-directory.ts';
-export { OperatingError, errorCodeOf, errorMessageOf, explainsItself, markHandled } from './errors.ts';
+export {
+  OperatingError,
+  errorCodeOf,
+  errorMessageOf,
+  explainsItself,
+  markHandled,
+  tolerate,
+  tolerateAsync,
+} from './errors.ts';
 export {
   isJsonNumber,
   mayHaveLargeInteger,
@@ -132,10 +125,10 @@ export {
 export { type ResolverSettings, formatResolverFile, parseResolverFile } from './net/resolv-conf.ts';
 export { isForbiddenTarget, isLoopbackAddress } from './net/special-addresses.ts';
 export { emitFromSharedBuffer } from './net/shared-read-buffer.ts';
-export { countSpentBytes, freeSpentBuffers } from './net/spent-buffers.ts';
+export { countSpentBytes } from './net/spent-buffers.ts';
 export { type Warn, limitedWarnings } from './observability/limited-warnings.ts';
 export { type LogFields, type LogLevel, type Logger, logLevels, silentLogger } from './observability/logger.ts';
-export { type LoggerOptions, createLogger } from './observability/logging.ts';
+export { createLogger } from './observability/logging.ts';
 export { publicKeyHash } from './pki/public-key-hash.ts';
 export { type Randomness, seededRandomness, systemRandomness } from './randomness.ts';
 export { type Clock, type Timer, sleep, systemClock } from './time/clock.ts';

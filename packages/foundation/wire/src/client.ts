@@ -82,7 +82,7 @@ export interface CallOptions {
   readonly waitForReady?: boolean;
 }
 
-export type CallOf<M> =
+type CallOf<M> =
   M extends UnaryMethod<infer ReqIn, infer _Req, infer _ResIn, infer Res>
     ? (request: ReqIn, options?: CallOptions) => Promise<Res>
     : M extends ServerStreamMethod<infer ReqIn, infer _Req, infer _ResIn, infer Res>

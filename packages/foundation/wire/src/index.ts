@@ -4,7 +4,6 @@
 export { authpb, etcdserverpb, flotilla, grpc, mvccpb, v3electionpb, v3lockpb } from '../gen/wire.js';
 export type { ChannelContext, ChannelTls, RenewableTls } from './sockets/channel-socket.ts';
 export {
-  type CallOf,
   type CallOptions,
   type Channel,
   type ChannelOptions,
@@ -29,7 +28,7 @@ export { type UpgradeListener, asksForWebSocket, listenForUpgrades } from './htt
 export { answerPings } from './http/web-socket-pings.ts';
 export { sendOnChannel, splitIntoPayloads } from './http/web-socket-streams.ts';
 export { type ClientStream, type StreamOptions, openStream } from './grpc/client-stream.ts';
-export { type WireInteger, clampInteger, fromId, fromUnsignedId, toId, toSafeInteger } from './integers.ts';
+export { clampInteger, fromId, fromUnsignedId, toId, toSafeInteger } from './integers.ts';
 export { isTlsSocket, oneHandshake, shownCertificate } from './sockets/tls-socket.ts';
 export { createReflectionHandler, reflectionServices } from './reflection.ts';
 export { largestMessageBytes } from './rpc/message-size.ts';
@@ -37,7 +36,6 @@ export { toPushHandler, runPushed } from './rpc/push-form.ts';
 export type { CallObserver, RpcServer, RpcServerOptions } from './rpc/server.ts';
 export { type RpcServerKind, createRpcServer, rpcServerKinds } from './server.ts';
 export {
-  type BidiHandler,
   type BidiMethod,
   type CallContext,
   type ClientCertificate,
@@ -48,21 +46,15 @@ export {
   type Method,
   Paced,
   type PieceSink,
-  type PushHandler,
   Pushed,
   type RequestStream,
   type EncodedRun,
   type ResponseSink,
-  type ServerStreamHandler,
-  type ServerStreamMethod,
   type ServiceTable,
   type UnaryHandler,
   type UnaryMethod,
-  bidiMethod,
-  messageCodec,
   pushStreamHandler,
   serverStream,
-  unaryMethod,
 } from './rpc/service.ts';
 export {
   authService,

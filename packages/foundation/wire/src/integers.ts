@@ -7,7 +7,7 @@ import Long from 'long';
 import { assert } from '@flotilla/base';
 
 /** A 64-bit integer field as protobufjs decodes it. */
-export type WireInteger = Long | number | null | undefined;
+type WireInteger = Long | number | null | undefined;
 
 const zero = Long.ZERO;
 

@@ -14,7 +14,7 @@ import { listen } from './server/listeners.ts';
 import { withMetrics } from './server/metrics.ts';
 import { createResponder } from './server/responder.ts';
 
-export interface DnsOptions extends Pick<ForwarderOptions, 'servers' | 'serverPort' | 'hosts'> {
+interface DnsOptions extends Pick<ForwarderOptions, 'servers' | 'serverPort' | 'hosts'> {
   /** The API client. The caller must close it, because the DNS server does not. */
   readonly client: ApiClient;
   readonly address: string;

@@ -2,8 +2,7 @@
  * This package is the ingress controller. It routes HTTP requests from outside the cluster to Services, by host and
  * path.
  */
-export { ingressOptions } from './options.ts';
 export type { Accept } from './proxy/listeners.ts';
 export { ingressControllerName as controllerName } from '@flotilla/api';
 export { type Backend, type Destination, type RouteTable, routeTable } from './routes/table.ts';
-export { type IngressController, type IngressOptions, startIngress } from './start.ts';
+export { type IngressOptions, startIngress } from './start.ts';

@@ -61,7 +61,7 @@ export interface IngressOptions extends EntryPointOptions {
   readonly clock?: Clock;
 }
 
-export interface IngressController extends Running {
+interface IngressController extends Running {
   /** The HTTP and HTTPS ports that the controller listens on. Undefined until the first Ingress exists. */
   readonly ports: Pick<Listening, 'http' | 'https'> | undefined;
   /** Resolves once there is an Ingress, and its routes are known. */

@@ -4,7 +4,7 @@
  */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { errorCodeOf, writeFileAtomically } from '@flotilla/base';
+import { tolerate, writeFileAtomically } from '@flotilla/base';
 
 /** Writes the file atomically, with mode 0600, and creates its directory. */
 export function writeJson(path: string, value: unknown): void {
@@ -17,13 +17,8 @@ export function writeJson(path: string, value: unknown): void {
  * file is missing or corrupt (as after a machine crash).
  */
 export function readJson<T>(path: string, accept: (value: unknown) => value is T): T | undefined {
-  let text: string;
-  try {
-    text = readFileSync(path, 'utf8');
-  } catch (error) {
-    if (errorCodeOf(error) === 'ENOENT') return undefined;
-    throw error;
-  }
+  const text = tolerate(['ENOENT'], () => readFileSync(path, 'utf8'));
+  if (text === undefined) return undefined;
   try {
     const value: unknown = JSON.parse(text);
     return accept(value) ? value : undefined;

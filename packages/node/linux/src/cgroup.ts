@@ -14,7 +14,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { errorCodeOf } from '@flotilla/base';
+import { errorCodeOf, tolerate } from '@flotilla/base';
 import { isBelow, machineMounts } from './machine-mounts.ts';
 
 export interface CgroupDirectory {
@@ -189,10 +189,5 @@ export function readIfThere(file: string): string {
 
 /** Returns the result of `access`, or `otherwise` if the cgroup or process was removed before or during the access. */
 function unlessGone<T>(access: () => T, otherwise: T): T {
-  try {
-    return access();
-  } catch (error) {
-    if (['ENOENT', 'ENODEV', 'ESRCH'].includes(errorCodeOf(error) ?? '')) return otherwise;
-    throw error;
-  }
+  return tolerate(['ENOENT', 'ENODEV', 'ESRCH'], access) ?? otherwise;
 }

@@ -3,7 +3,7 @@
  * counted.
  */
 import { lstat, readdir } from 'node:fs/promises';
-import { errorCodeOf } from '@flotilla/base';
+import { errorCodeOf, tolerateAsync } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { findTool } from './tools.ts';
 
@@ -69,10 +69,5 @@ async function walked(path: string, except: readonly Buffer[]): Promise<Director
  * removed during the walk, and some belong to uids that exist only in a pod.
  */
 async function ifReadable<T>(answer: Promise<T>): Promise<T | undefined> {
-  try {
-    return await answer;
-  } catch (error) {
-    if (['ENOENT', 'EACCES', 'EPERM', 'ENOTDIR', 'ELOOP'].includes(errorCodeOf(error) ?? '')) return undefined;
-    throw error;
-  }
+  return await tolerateAsync(['ENOENT', 'EACCES', 'EPERM', 'ENOTDIR', 'ELOOP'], () => answer);
 }

@@ -7,7 +7,7 @@
 import { once } from 'node:events';
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { OperatingError, errorCodeOf, markHandled } from '@flotilla/base';
+import { OperatingError, errorCodeOf, markHandled, tolerate } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { readJson, writeJson } from './atomic-file.ts';
 import { lineageOf, mayManageCgroup, readIfThere, readProcessCgroup } from './cgroup.ts';
@@ -63,12 +63,10 @@ export async function whileFrozen<T>(
 /** Thaws the cgroups that `whileFrozen` has listed in the file, and removes the file. */
 export function thawRecorded(recordFile: string): void {
   for (const file of readJson(recordFile, (value): value is string[] => Array.isArray(value)) ?? []) {
-    try {
-      writeFileSync(file, basename(file) === freezerFiles[1] ? 'THAWED' : '0', { flag: 'r+' });
-    } catch (error) {
-      // The container has exited, and its cgroup is gone.
-      if (!['ENOENT', 'ENODEV'].includes(errorCodeOf(error) ?? '')) throw error;
-    }
+    // The container has exited, and its cgroup is gone.
+    tolerate(['ENOENT', 'ENODEV'], () =>
+      writeFileSync(file, basename(file) === freezerFiles[1] ? 'THAWED' : '0', { flag: 'r+' }),
+    );
   }
   rmSync(recordFile, { force: true });
 }

@@ -1,6 +1,6 @@
 /** Finds deleted files that still use space because a process has them open or mapped. `du` cannot find such files. */
 import { open, readFile, readdir, readlink, stat, statfs } from 'node:fs/promises';
-import { errorCodeOf } from '@flotilla/base';
+import { tolerateAsync } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { type MachineMount, parseMounts } from './machine-mounts.ts';
 import { perlProgram } from './perl/programs.ts';
@@ -91,11 +91,5 @@ async function originOf(pid: number, link: string): Promise<Omit<UnlinkedFile, '
  * or has a path that is too long to read.
  */
 async function ifPossible<T>(answer: Promise<T>): Promise<T | undefined> {
-  try {
-    return await answer;
-  } catch (error) {
-    if (['ENOENT', 'ESRCH', 'EINVAL', 'EACCES', 'EPERM', 'ENAMETOOLONG'].includes(errorCodeOf(error) ?? ''))
-      return undefined;
-    throw error;
-  }
+  return await tolerateAsync(['ENOENT', 'ESRCH', 'EINVAL', 'EACCES', 'EPERM', 'ENAMETOOLONG'], () => answer);
 }

@@ -5,7 +5,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
-import { OperatingError, errorCodeOf, shellWord } from '@flotilla/base';
+import { OperatingError, shellWord, tolerate } from '@flotilla/base';
 import { runProgramSync } from '@flotilla/base/child-process';
 import { perlProgram } from './perl/programs.ts';
 import type { ProcessIdentity } from './process-table.ts';
@@ -183,12 +183,7 @@ export function userName(): string {
     const { code, stdout } = runProgramSync(['id', '-nu', uid], { env: toolEnvironment() });
     return code === 0 ? stdout.trim() : uid;
   }
-  try {
-    return userInfo().username;
-  } catch (error) {
-    if (errorCodeOf(error) !== 'ERR_SYSTEM_ERROR') throw error;
-    return String(process.getuid?.());
-  }
+  return tolerate(['ERR_SYSTEM_ERROR'], () => userInfo().username) ?? String(process.getuid?.());
 }
 
 /** The extended attribute that holds a file's owner, as `UID:GID`, in a build whose user namespace maps only one id. */

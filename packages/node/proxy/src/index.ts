@@ -2,16 +2,14 @@
 export { chooseAddresses } from './further-addresses.ts';
 export { readBoundPorts } from './machine-sockets.ts';
 export { createPortClashes } from './port-clashes.ts';
-export { parseProxyMode, proxyOptions } from './options.ts';
 export { type PolicyInput, compilePolicies } from './policy/compile-policies.ts';
 export { createPolicyLoader } from './policy/policy-loader.ts';
 export { policyRuleset } from './policy/policy-table.ts';
 export { type Proxy, type ProxyOptions, startProxy } from './proxy.ts';
 export { isPortRefused, chooseSubstitutePort } from './table/substitute-port.ts';
 export type { Protocol, Route, RouteTable } from './table/route.ts';
-export type { HostAddresses } from './table/host-ports.ts';
-export { type ServiceTableInput, serviceTable } from './table/service-table.ts';
-export { type PortHolder, type PortHolderOptions, holdPort } from './userspace/port-holder.ts';
+export { serviceTable } from './table/service-table.ts';
+export { holdPort } from './userspace/port-holder.ts';
 export { healthChecks } from './health-checks.ts';
 export { TableContent } from './nftables/ruleset.ts';
 export { serviceRuleset } from './nftables/service-ruleset.ts';

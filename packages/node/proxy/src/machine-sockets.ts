@@ -5,7 +5,7 @@
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { endianness } from 'node:os';
-import { canonicalAddress, errorCodeOf, ipText } from '@flotilla/base';
+import { canonicalAddress, ipText, tolerate } from '@flotilla/base';
 import type { Protocol } from './table/route.ts';
 
 /**
@@ -65,13 +65,8 @@ function decodeAddress(hex: string): string {
  * caller iterates.
  */
 function* readRows(path: string): Generator<readonly string[]> {
-  let descriptor: number;
-  try {
-    descriptor = openSync(path, 'r');
-  } catch (error) {
-    if (errorCodeOf(error) === 'ENOENT') return;
-    throw error;
-  }
+  const descriptor = tolerate(['ENOENT'], () => openSync(path, 'r'));
+  if (descriptor === undefined) return;
   try {
     const buffer = Buffer.allocUnsafe(4096);
     let [rest, isHeading] = ['', true];

@@ -2,5 +2,4 @@
  * The public API of the simulated nodes, which send heartbeats and report pod status like real nodes, but run no
  * containers.
  */
-export { simulatedNodesOptions } from './options.ts';
-export { type SimulatedNodes, type SimulatedNodesOptions, startSimulatedNodes } from './start.ts';
+export { type SimulatedNodes, startSimulatedNodes } from './start.ts';

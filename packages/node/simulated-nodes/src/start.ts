@@ -13,11 +13,11 @@ import {
   type WorkQueue,
   createInformer,
   createWorkQueue,
-  isAlreadyExists,
   isConflict,
   isNotFound,
   keyOf,
   runWorkers,
+  unlessAlreadyExists,
   withoutManagedFields,
 } from '@flotilla/api-client';
 import {
@@ -47,7 +47,7 @@ import { defaults } from './options.ts';
 import { type Stage, statusAfter } from './pod-stages.ts';
 import { createTimetable } from './timetable.ts';
 
-export interface SimulatedNodesOptions {
+interface SimulatedNodesOptions {
   /** The client for the API server. The caller owns it and must close it. */
   readonly client: ApiClient;
   readonly count: number;
@@ -239,11 +239,7 @@ async function registerNode(
   signal: AbortSignal,
 ): Promise<void> {
   if (!node) {
-    try {
-      await client.resource(nodes).create(nodeObject(machine, clock.wallMs()), { signal });
-    } catch (error) {
-      if (!isAlreadyExists(error)) throw error;
-    }
+    await unlessAlreadyExists(client.resource(nodes).create(nodeObject(machine, clock.wallMs()), { signal }));
     return;
   }
   if (isDead(node)) {

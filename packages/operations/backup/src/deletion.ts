@@ -6,7 +6,7 @@ import { withOwnBackups } from './restore/claim.ts';
 import { withBackupLock } from './run/run.ts';
 import type { BackupSession } from './run/session.ts';
 
-export interface BackupDeletion {
+interface BackupDeletion {
   /** Prefixes of the IDs of backups. */
   readonly ids: readonly string[];
   /** If true, everything else that the same runs have stored is deleted too. */

@@ -1,5 +1,5 @@
 /** Backs up a running cluster into a restic repository, and restores claims and images from it. */
-export { type BackupDeletion, deleteBackups } from './deletion.ts';
+export { deleteBackups } from './deletion.ts';
 export { type RepositoryAccess, type RepositoryFlags, readRepositoryAccess, redactUrls } from './repository/access.ts';
 export {
   type Backup,

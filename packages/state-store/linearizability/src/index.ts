@@ -10,7 +10,6 @@ export {
   type KeyRow,
   type KeyState,
   type KeyspaceState,
-  type LogFacts,
   emptyKeyspace,
   applyEtcdInput,
   plainEtcdModel,
@@ -18,4 +17,4 @@ export {
 } from './etcd-model.ts';
 export { type History, type Model, type Operation, partitionHistory } from './history.ts';
 export { type Register, type RegisterInput, type RegisterOutput, registerModel } from './register-model.ts';
-export { type SearchOptions, type Verdict, checkLinearizable } from './search.ts';
+export { type Verdict, checkLinearizable } from './search.ts';

@@ -33,7 +33,6 @@ export { type LeaseRemainder, encodeLeaseCheckpoint, maxCheckpointLeases } from 
 export type { Lease, LeaseView } from './mvcc/lease-table.ts';
 export {
   type Lessor,
-  type LessorOptions,
   type Renewal,
   checkpointStepMs,
   completeLeaseGrant,
@@ -58,17 +57,12 @@ export {
   isStoreError,
   toRpcError,
 } from './requests/errors.ts';
-export {
-  type MemoryDatabases,
-  type StoredBatch,
-  createMemoryDatabases,
-} from './persistence/database/memory-database.ts';
+export { createMemoryDatabases } from './persistence/database/memory-database.ts';
 export type { DiskSpacePolicy } from './persistence/retrying-database.ts';
 export { isDiskFull, stateSpentError } from './persistence/database/disk-full.ts';
 export { type OpenDiskDatabaseOptions, openDiskDatabase } from './persistence/database/disk-database.ts';
 export type {
   OpenDatabase,
-  OpenDatabaseOptions,
   Row,
   RowChange,
   StateDatabase,
@@ -77,7 +71,6 @@ export type {
 export type { CreateValueFile, ValueWriter } from './persistence/database/value-files.ts';
 export { type StateDirectory, createMemoryStateDirectory, openStateDirectory } from './persistence/state-directory.ts';
 export {
-  type EntryPosition,
   type ExportedSnapshot,
   type IncomingSnapshot,
   type OpenStateOptions,
@@ -93,7 +86,6 @@ export {
   checkTxn,
   isReadOnlyTxn,
   isSerializableTxn,
-  maxLeaseTtlSeconds,
 } from './requests/request-checks.ts';
 export type {
   Applied,
@@ -105,10 +97,9 @@ export type {
   TxnResponse,
 } from './store.ts';
 export { type SnapshotSummary, summarizeSnapshot } from './persistence/snapshot-summary.ts';
-export { hashRevisions, hashState } from './state-hash.ts';
+export { hashState } from './state-hash.ts';
 export type { CompactionObserver } from './mvcc/keyspace.ts';
 export { OperationCounts } from './mvcc/operation-counts.ts';
 export { createStore } from './state-machine.ts';
 export { type WatchHub, type WatchHubOptions, createWatchHub } from './watch/watch-hub.ts';
-export type { WatchHeader } from './watch/event-batch.ts';
-export type { WatchStream, WatchStreamOptions } from './watch/watch-stream.ts';
+export type { WatchStream } from './watch/watch-stream.ts';

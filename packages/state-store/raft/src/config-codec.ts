@@ -10,7 +10,7 @@ import { configProblem, maxMembers } from './config.ts';
 import type { Config, NodeId } from './entry.ts';
 
 /** Thrown for a malformed configuration. */
-export class ConfigFormatError extends Error {
+class ConfigFormatError extends Error {
   override readonly name = 'ConfigFormatError';
   readonly code = 'CONFIG_FORMAT';
 }

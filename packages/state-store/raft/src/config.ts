@@ -20,7 +20,7 @@ import { noNode } from './entry.ts';
 export const maxMembers = 1024;
 
 /** The configuration after a change, or the reason why the change was rejected. */
-export type NextConfig = { readonly config: Config } | { readonly rejected: string };
+type NextConfig = { readonly config: Config } | { readonly rejected: string };
 
 /** A mutable copy of the configuration, used while a change is applied. */
 interface Draft {

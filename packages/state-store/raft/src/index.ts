@@ -10,30 +10,15 @@ export {
   maxContextBytes,
 } from './conf-change.ts';
 export type { ConfChange, MemberChange, Transition } from './conf-change.ts';
-export { ConfigFormatError, decodeConfig, encodeConfig } from './config-codec.ts';
+export { decodeConfig, encodeConfig } from './config-codec.ts';
 export { configProblem, isJoint, nextConfig } from './config.ts';
-export type { NextConfig } from './config.ts';
 export { noNode } from './entry.ts';
 export type { Config, Entry, EntryId, HardState, NodeId, SnapshotMeta } from './entry.ts';
-export type {
-  AppendMessage,
-  AppendResponse,
-  HeartbeatMessage,
-  HeartbeatResponse,
-  Message,
-  ProposeMessage,
-  ReadIndexMessage,
-  ReadIndexResponse,
-  SnapshotMessage,
-  TimeoutNowMessage,
-  VoteMessage,
-  VoteResponse,
-} from './message.ts';
+export type { AppendMessage, Message, ProposeMessage, SnapshotMessage, VoteMessage } from './message.ts';
 export { CommittedEntryConflict } from './follower.ts';
 export { InvariantFailure } from './invariant.ts';
 export type { InitialState, RaftOptions } from './options.ts';
 export { isVoter, allMemberIds, quorumIndex, voteResult } from './quorum.ts';
-export type { VoterSets, VoteResult } from './quorum.ts';
 export { createRaft } from './raft-member.ts';
 export type { Acceptance, ConfChangeAcceptance, ProgressStatus, Raft, RaftStatus } from './raft.ts';
 export type { ReadState, Ready, Role, SoftState } from './ready.ts';

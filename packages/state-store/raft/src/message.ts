@@ -86,7 +86,7 @@ export interface SnapshotMessage extends Envelope {
 }
 
 /** Tells the target of a leadership transfer to campaign immediately. */
-export interface TimeoutNowMessage extends Envelope {
+interface TimeoutNowMessage extends Envelope {
   readonly type: 'timeoutNow';
 }
 
@@ -99,7 +99,7 @@ export interface ReadIndexMessage extends Envelope {
 /**
  * The leader's response to a forwarded read: the follower may serve the reads of `context` once it has applied `index`.
  */
-export interface ReadIndexResponse extends Envelope {
+interface ReadIndexResponse extends Envelope {
   readonly type: 'readIndexResponse';
   readonly context: string;
   readonly index: number;

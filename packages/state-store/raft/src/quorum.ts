@@ -7,7 +7,7 @@
  */
 import type { Config, NodeId } from './entry.ts';
 
-export type VoteResult = 'won' | 'lost' | 'pending';
+type VoteResult = 'won' | 'lost' | 'pending';
 
 /**
  * A configuration's two sets of voters: the current voters and, in a joint configuration, the outgoing ones. A `Voter`

@@ -11,14 +11,14 @@ export {
   txnRequest,
 } from './checks/requests.ts';
 export { leaseName } from './checks/entry-inputs.ts';
-export { type FarmOptions, runSeeds, seedsFrom } from './farm/farm.ts';
+export { runSeeds, seedsFrom } from './farm/farm.ts';
 export { catchingSeeds } from './mutants/catching-seeds.ts';
-export { type Catch, type Hunter, isMutantApplicable, seedsFor, startHunter } from './mutants/hunt.ts';
+export { isMutantApplicable, seedsFor, startHunter } from './mutants/hunt.ts';
 export { type Mutant, mutants } from './mutants/mutants.ts';
-export { CatchingUp, type HealedDrives, type HealingBounds, type Walker, healingBounds } from './run/healing.ts';
+export { CatchingUp, healingBounds } from './run/healing.ts';
 export type { RunReport } from './plan/run-report.ts';
 export { runSeed } from './run/run-seed.ts';
-export { type MarkCounts, type MarkName, Marks, markNames } from './environment/marks.ts';
+export { Marks } from './environment/marks.ts';
 export { Drive } from './disk/drive.ts';
 export { createSimulatedFiles } from './disk/volume-files.ts';
 export { createDatabaseOpener, createStateDirectory } from './disk/volume-state.ts';

@@ -1,7 +1,7 @@
 /** The etcd v3 client: endpoints and failover, safe retries, watch resume, lease keep-alive. */
 export { type EtcdClient, type EtcdClientOptions, createEtcdClient } from './client.ts';
 export { CompactedError } from './errors.ts';
-export { allKeys, fromKeyEnd, prefixEnd, prefixRange } from './key-range.ts';
+export { allKeys, prefixEnd, prefixRange } from './key-range.ts';
 export type {
   BytesLike,
   CallLimits,
@@ -35,6 +35,6 @@ export type {
   LeaseRenewal,
   LeaseTimeToLive,
 } from './lease-shapes.ts';
-export { type HeldLock, tryLock } from './lock.ts';
+export { tryLock } from './lock.ts';
 export { type Cluster, type Maintenance, type Member, type MemberStatus } from './maintenance-shapes.ts';
 export type { Watch, WatchBatch, WatchEvent, WatchOptions } from './watch-shapes.ts';

@@ -15,7 +15,7 @@ export interface LockRequest {
   readonly signal: AbortSignal;
 }
 
-export interface HeldLock {
+interface HeldLock {
   readonly lease: bigint;
   /** Aborted as soon as the lock may belong to somebody else. The holder must then stop. */
   readonly lost: AbortSignal;

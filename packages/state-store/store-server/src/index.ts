@@ -2,7 +2,7 @@
  * The public API of the package that implements one member of the replicated store. A member drives Raft and the
  * key-value store, talks to the other members, and serves the etcd v3 API, health checks and metrics.
  */
-export { Authentication, type AuthenticationOptions } from './auth/authentication.ts';
+export { Authentication } from './auth/authentication.ts';
 export {
   type Guards,
   clusterGuards,
@@ -12,9 +12,8 @@ export {
   maintenanceGuards,
 } from './services/auth-guard.ts';
 export { type Store, startStore } from './store.ts';
-export { serverVersion } from './cluster/version.ts';
 export { gatewayRoutes } from './gateway/routes.ts';
-export { type PortMux, type PortMuxOptions, openPortMux } from './http/port-mux.ts';
+export { type PortMux, openPortMux } from './http/port-mux.ts';
 export { startAutoCompaction } from './driver/auto-compaction.ts';
 export { Campaigning } from './driver/campaigning.ts';
 export { CommitNotifier } from './driver/commit-notifier.ts';
@@ -27,9 +26,9 @@ export { ForwardedProposals } from './driver/forwarded-proposals.ts';
 export { Proposals } from './driver/proposals.ts';
 export { type KnownCluster, settleMembership } from './bootstrap/joining.ts';
 export { type Resolver, membersOfDomain } from './bootstrap/srv-records.ts';
-export { type ClusterMember, type Membership, deriveMemberId } from './cluster/membership.ts';
-export { type DataDirectory, type DataDirectoryOptions, openDataDirectory } from './log/data-directory.ts';
-export type { DurableLog, LogBatch } from './log/durable-log.ts';
+export { type Membership, deriveMemberId } from './cluster/membership.ts';
+export { type DataDirectory, openDataDirectory } from './log/data-directory.ts';
+export type { DurableLog } from './log/durable-log.ts';
 export type { FileWrite, Files, OpenFile } from './log/files.ts';
 export { DiskLatency } from './log/disk-latency.ts';
 export { Mailbox, mailboxBytes } from './log/mailbox.ts';
@@ -45,11 +44,10 @@ export {
   type StoreSettings,
   storeOptionTable,
   storeSettings,
-  protectiveFlags,
 } from './config/options.ts';
 export { recoverStore } from './recover.ts';
 export { readSnapshotEntries, restoreFromContent, restoreMember, saveKeys, saveSurvivor } from './restore.ts';
-export { type SnapshotFileStatus, convertSnapshotForEtcd, snapshotStatus } from './member/snapshot-file.ts';
+export { convertSnapshotForEtcd, snapshotStatus } from './member/snapshot-file.ts';
 export { publishMemberAttributes } from './publishing.ts';
 export { authHandlers } from './services/auth.ts';
 export { clusterHandlers } from './services/cluster.ts';
@@ -61,12 +59,10 @@ export { localClient } from './services/local-client.ts';
 export { lockHandlers } from './services/lock.ts';
 export { maintenanceHandlers } from './services/maintenance.ts';
 export { watchHandlers } from './services/watch.ts';
-export type { StoreStatus } from './status.ts';
 export type { StoreOptions } from './system-environment.ts';
 export { createFrameEncoder, decodeFrame, decodeValue, encodeFrames, encodeValue } from './transport/frame.ts';
 export { type GrpcTransportOptions, startGrpcTransport } from './transport/grpc-transport.ts';
-export { type PeerAddress } from './transport/peer-link.ts';
-export { type PeerHandlersOptions, peerHandlers } from './transport/peer-handlers.ts';
+export { peerHandlers } from './transport/peer-handlers.ts';
 export { peerService } from './transport/peer-service.ts';
 export {
   type Peer,

@@ -19,10 +19,9 @@ import { meansTrue } from './booleans.ts';
 import { removeServiceImages } from './images/remove-images.ts';
 import type { RegistryImages } from './images/registry.ts';
 import { withPortsReleased } from './session/local-machine.ts';
-import { runPreStop } from './hooks.ts';
 import { awaitsRemoval, chosenServices, findOrphanServices, isStopped, oneOffsIn } from './session/selection.ts';
 import { type Session, reportService } from './session/session.ts';
-import { type StopFlags, stop } from './stop.ts';
+import { type StopFlags, stop, toStopOptions } from './stop.ts';
 import { removeAndReport, reportDanglingVolumes } from './remove-volumes.ts';
 
 export interface DownFlags extends StopFlags {
@@ -120,17 +119,10 @@ async function remove(
   session: Session,
   names: readonly string[],
   followed: FollowedState,
-  { timeout: timeoutSeconds }: StopFlags = {},
+  flags?: StopFlags,
 ): Promise<void> {
-  const onProgress = (name: string, text: string): void => reportService(session, name, text);
   await withPortsReleased(session, followed, () =>
-    removeServices(session, names, {
-      project: session.project,
-      followed,
-      onProgress,
-      timeoutSeconds,
-      runPreStop: (name, service) => runPreStop(session, name, service),
-    }),
+    removeServices(session, names, toStopOptions(session, followed, flags)),
   );
   await pruneFiles(session);
 }

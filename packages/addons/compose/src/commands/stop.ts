@@ -42,18 +42,21 @@ export function stopAndReport(
   session: Session,
   names: readonly string[],
   followed: FollowedState,
-  { timeout: timeoutSeconds }: StopFlags = {},
+  flags?: StopFlags,
 ): Promise<void> {
-  const onProgress = (name: string, text: string): void => reportService(session, name, text);
   return withPortsReleased(session, followed, () =>
-    stopServices(session, names, {
-      project: session.project,
-      followed,
-      onProgress,
-      timeoutSeconds,
-      runPreStop: (name, service) => runPreStop(session, name, service),
-    }),
+    stopServices(session, names, toStopOptions(session, followed, flags)),
   );
+}
+
+export function toStopOptions(session: Session, followed: FollowedState, { timeout }: StopFlags = {}) {
+  return {
+    project: session.project,
+    followed,
+    onProgress: (name: string, text: string): void => reportService(session, name, text),
+    timeoutSeconds: timeout,
+    runPreStop: (name: string, service: ServiceState) => runPreStop(session, name, service),
+  };
 }
 
 export interface WaitFlags {

@@ -14,7 +14,7 @@ import { services } from './services.ts';
 import { storedCollection } from './stored.ts';
 import { tasks } from './tasks.ts';
 
-export interface EngineOptions {
+interface EngineOptions {
   /**
    * Returns the user's client and connection. It is called for each request, so that changes to the kubeconfig take
    * effect.

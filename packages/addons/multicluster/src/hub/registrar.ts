@@ -17,8 +17,8 @@ import {
 import {
   type ApiClient,
   type Informer,
-  isAlreadyExists,
   parseResourceVersion,
+  unlessAlreadyExists,
   unlessNotFound,
 } from '@flotilla/api-client';
 import type { ControllerTerm } from '@flotilla/api-client/controller';
@@ -146,9 +146,7 @@ async function removeIfDeleted(client: ApiClient, request: Request): Promise<voi
 
 /** Creates an object, and ignores AlreadyExists because an earlier attempt may have created it. */
 async function create<T extends KubeObject>(client: ApiClient, type: CustomType<T>, fields: object): Promise<void> {
-  try {
-    await client.resource(type).create({ apiVersion: type.apiVersion, kind: type.kind, ...fields } as T);
-  } catch (error) {
-    if (!isAlreadyExists(error)) throw error;
-  }
+  await unlessAlreadyExists(
+    client.resource(type).create({ apiVersion: type.apiVersion, kind: type.kind, ...fields } as T),
+  );
 }

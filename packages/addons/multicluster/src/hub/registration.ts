@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { badRequest, deepEqual, forbidden, secrets } from '@flotilla/api';
-import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
+import { type ApiClient, unlessAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, isRecord, poll, shellWord, systemClock } from '@flotilla/base';
 import { type ClusterRegistrationRequest, registrationRequests } from '../clusters/kinds.ts';
 import { childrenNamespace, requestName, secretHashAnnotation } from '../clusters/names.ts';
@@ -29,9 +29,7 @@ export async function registerChildCluster(
   const denied = (reason: string) => forbidden({ group: '', resource: 'joining as' }, spec.clusterName, reason);
   const requests = client.resource(registrationRequests);
   const { apiVersion, kind } = registrationRequests;
-  await requests.create({ apiVersion, kind, metadata, spec }, { fieldValidation: 'Strict' }).catch((error: unknown) => {
-    if (!isAlreadyExists(error)) throw error;
-  });
+  await unlessAlreadyExists(requests.create({ apiVersion, kind, metadata, spec }, { fieldValidation: 'Strict' }));
 
   const credential = async () => {
     const request = await requests.get(metadata);

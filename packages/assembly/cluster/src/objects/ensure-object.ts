@@ -1,5 +1,5 @@
 /** Creates the API objects that the cluster itself needs, and restores them when they are deleted or modified. */
-import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
+import { type ApiClient, unlessAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import { type Running, allEnded, createTaskGroup, isRecord, errorMessageOf, sleep, repeat } from '@flotilla/base';
 import { type ComponentContext, adminApi } from '../manager/component.ts';
 import type { WantedObject } from './wanted-objects.ts';
@@ -60,9 +60,7 @@ export async function ensureObject(
   const body = { apiVersion: type.apiVersion, kind: type.kind, ...object };
   if (present && !includes(present, immutable)) {
     // Do a dry run first, so that the old object is deleted only if admission would accept its replacement.
-    await resource.create(body, { dryRun: true, signal }).catch((error: unknown) => {
-      if (!isAlreadyExists(error)) throw error;
-    });
+    await unlessAlreadyExists(resource.create(body, { dryRun: true, signal }));
     await resource.delete(object.metadata, {}, { signal });
   }
   await resource.patch(object.metadata, { type: 'application/apply-patch+yaml', body, force: true }, { signal });

@@ -3,7 +3,7 @@
  * the owner, the parent and the state of a process.
  */
 import { readFileSync, statSync } from 'node:fs';
-import { errorCodeOf } from '@flotilla/base';
+import { tolerate } from '@flotilla/base';
 import { runProgramSync } from '@flotilla/base/child-process';
 
 /**
@@ -67,12 +67,7 @@ export function isBusy(pid: number): boolean {
  * @returns true if the signal was sent
  */
 export function signalProcess({ pid, identity }: KnownProcess, signal: NodeJS.Signals): boolean {
-  try {
-    return processIdentity(pid) === identity && process.kill(pid, signal);
-  } catch (error) {
-    if (errorCodeOf(error) === 'ESRCH') return false;
-    throw error;
-  }
+  return tolerate(['ESRCH'], () => processIdentity(pid) === identity && process.kill(pid, signal)) ?? false;
 }
 
 function stateAndParent(pid: number): { readonly state: string; readonly parent: number } | undefined {

@@ -44,7 +44,7 @@
  */
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf, tolerate } from '@flotilla/base';
 import { checkStateFormat, developmentStore, stateFormat, hasFormat0 } from './format.ts';
 import { checkOwnDirectory } from './ownership.ts';
 import { replaceFile } from '@flotilla/base/atomic-file';
@@ -216,11 +216,7 @@ export function prepareStateDirectory(state: StateDirectory): void {
 export function makeDirectory(path: string): void {
   const parent = dirname(path);
   if (parent !== path && !existsSync(parent)) makeDirectory(parent);
-  try {
-    mkdirSync(path, { mode: 0o700 });
-  } catch (error) {
-    if (errorCodeOf(error) !== 'EEXIST') throw error;
-  }
+  tolerate(['EEXIST'], () => mkdirSync(path, { mode: 0o700 }));
 }
 
 /** Returns true if a store member has had data in this state directory, and now has none. */

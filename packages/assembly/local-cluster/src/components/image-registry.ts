@@ -5,7 +5,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { configMaps, registryHosting, registryHostingData } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
-import { type Clock, OperatingError, errorCodeOf, errorMessageOf, timeoutSignal } from '@flotilla/base';
+import { type Clock, OperatingError, errorMessageOf, timeoutSignal, tolerateAsync } from '@flotilla/base';
 import { type Component, type ComponentContext, adminApi, isAddonOff } from '@flotilla/cluster';
 import { replaceFile } from '@flotilla/base/atomic-file';
 import { keepObjects } from '@flotilla/cluster/objects';
@@ -62,11 +62,10 @@ function readPort(file: string): number | undefined {
 /** Starts the registry server on the first free port, counting up from `firstPort`. */
 async function serveFrom(firstPort: number, clock: Clock): Promise<RegistryServer> {
   for (let port = firstPort; ; port++) {
-    try {
-      return await startRegistryServer({ directory: defaultImageDirectory(), port, clock });
-    } catch (error) {
-      if (errorCodeOf(error) !== 'EADDRINUSE') throw error;
-    }
+    const server = await tolerateAsync(['EADDRINUSE'], () =>
+      startRegistryServer({ directory: defaultImageDirectory(), port, clock }),
+    );
+    if (server) return server;
   }
 }
 

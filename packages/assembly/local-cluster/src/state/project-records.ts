@@ -12,7 +12,7 @@
 import { randomBytes } from 'node:crypto';
 import { readdirSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { errorCodeOf, removeIfEmpty } from '@flotilla/base';
+import { removeIfEmpty, tolerate } from '@flotilla/base';
 import { anyText, openRecord, optional } from '@flotilla/base/schema';
 import { type StateDirectory, makeDirectory, projectMarker, projectsDirectory } from '@flotilla/cluster';
 import { readRecord, writeRecord } from './records.ts';
@@ -52,12 +52,7 @@ export function listProjects(): readonly Project[] {
  * accessible to this user.
  */
 export function entriesIn(directory: string): readonly string[] {
-  try {
-    return readdirSync(directory);
-  } catch (error) {
-    if (['ENOENT', 'ENOTDIR', 'ELOOP', 'EACCES'].includes(errorCodeOf(error) ?? '')) return [];
-    throw error;
-  }
+  return tolerate(['ENOENT', 'ENOTDIR', 'ELOOP', 'EACCES'], () => readdirSync(directory)) ?? [];
 }
 
 function readProject(base: string): Project | undefined {

@@ -1,6 +1,6 @@
 /** Waits until a local cluster is ready for its users: leaders are elected, nodes are Ready, and a first write has succeeded. */
 import { type ConfigMap, configMaps, leases, nodes } from '@flotilla/api';
-import { isNotFound } from '@flotilla/api-client';
+import { isNotFound, unlessNotFound } from '@flotilla/api-client';
 import { errorMessageOf, markHandled, poll } from '@flotilla/base';
 import { type AdminClients, type Assembly, type WaitContext, findLastingProblem, waitFor } from '@flotilla/cluster';
 import { type ReadObjects, nodeView, observeCluster } from '@flotilla/cluster/observe';
@@ -142,10 +142,7 @@ async function firstWrite({ admin, startedAtMs, signal }: ReadinessOptions): Pro
   const client = admin.api.resource(configMaps);
   const data = { startedAt: new Date(startedAtMs).toISOString() };
   try {
-    const present = await client.get(recordName, { signal }).catch((error: unknown) => {
-      if (isNotFound(error)) return undefined;
-      throw error;
-    });
+    const present = await unlessNotFound(client.get(recordName, { signal }));
     const record: ConfigMap = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { ...recordName }, data };
     if (present) await client.update(record, { signal });
     else await client.create(record, { signal });

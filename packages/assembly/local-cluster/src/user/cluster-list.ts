@@ -4,7 +4,7 @@
  */
 import { existsSync, mkdirSync, readdirSync, realpathSync, symlinkSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorCodeOf } from '@flotilla/base';
+import { tolerate } from '@flotilla/base';
 import { type StateDirectory, stateDirectoryAt, stateHome } from '@flotilla/cluster';
 import { kubeconfigContextName } from '../state/context-name.ts';
 import { projectOfCluster } from '../state/project-records.ts';
@@ -39,10 +39,6 @@ export function removeFromList(state: StateDirectory): void {
 }
 
 function removeLink(link: string): void {
-  try {
-    unlinkSync(link);
-  } catch (error) {
-    // ENOENT means that another cluster, starting concurrently, has already removed the link.
-    if (errorCodeOf(error) !== 'ENOENT') throw error;
-  }
+  // ENOENT means that another cluster, starting concurrently, has already removed the link.
+  tolerate(['ENOENT'], () => unlinkSync(link));
 }

@@ -6,7 +6,7 @@
  */
 import { existsSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { OperatingError, errorCodeOf, errorMessageOf, syncDirectory } from '@flotilla/base';
+import { OperatingError, errorMessageOf, syncDirectory, tolerateAsync } from '@flotilla/base';
 import { removeSpareSegments, snapshotStatus } from '@flotilla/store-server';
 import { type MachineRecord, writeMachineRecord } from '@flotilla/cluster';
 import { removeTree } from '@flotilla/linux';
@@ -72,15 +72,11 @@ export async function recoverCluster({ snapshot, force }: RecoverRequest, contex
 }
 
 async function servingProblems(record: MachineRecord, context: MachineContext): Promise<readonly string[]> {
-  try {
-    const server = await findServer(context, record);
-    return [
-      `the cluster serves at ${server}, so it has a quorum: use \`flotilla node remove\` for a dead server, or give --force`,
-    ];
-  } catch (error) {
-    if (errorCodeOf(error) !== 'CLUSTER_UNREACHABLE') throw error;
-    return [];
-  }
+  const server = await tolerateAsync(['CLUSTER_UNREACHABLE'], () => findServer(context, record));
+  if (server === undefined) return [];
+  return [
+    `the cluster serves at ${server}, so it has a quorum: use \`flotilla node remove\` for a dead server, or give --force`,
+  ];
 }
 
 async function saveOwnData(data: string, { state, clock }: MachineContext): Promise<string> {

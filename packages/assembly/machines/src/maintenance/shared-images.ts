@@ -1,6 +1,6 @@
 /** Implements `flotilla image` on a server. It manages the shared images, which all machines of the cluster can run. */
 import { configMaps } from '@flotilla/api';
-import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
+import { type ApiClient, unlessAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { waitUntil, adminKubeconfig } from '@flotilla/cluster';
 import { readImageServers } from '@flotilla/kubelet/daemon';
@@ -101,11 +101,7 @@ async function patchList(
   changes: readonly (readonly [name: string, value: string | null])[],
 ): Promise<void> {
   const resource = api.resource(configMaps);
-  try {
-    await resource.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: sharedImagesMap });
-  } catch (error) {
-    if (!isAlreadyExists(error)) throw error;
-  }
+  await unlessAlreadyExists(resource.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: sharedImagesMap }));
   const data = Object.fromEntries(changes.map(([name, value]) => [sharedImageKey(name), value]));
   await resource.patch(sharedImagesMap, { type: 'application/merge-patch+json', body: { data } });
 }

@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { cp } from 'node:fs/promises';
-import { errorCodeOf, silentLogger as logger } from '@flotilla/base';
+import { silentLogger as logger, tolerateAsync } from '@flotilla/base';
 import { storeSettings, restoreMember, saveKeys, saveSurvivor } from '@flotilla/store-server';
 import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/store-client';
 import { removeTree } from '@flotilla/linux';
@@ -97,10 +97,7 @@ export async function revokeRestoredCandidates(
 ): Promise<void> {
   const { kvs } = await etcd.kv.range(prefixRange('/flotilla/elections/'), { signal });
   for (const { lease } of kvs.filter((kv) => kv.lease !== 0n && kv.createRevision <= snapshotRevision)) {
-    await etcd.lease.revoke(lease, { signal }).catch((error: unknown) => {
-      // The lease may have expired, or a new election candidate with the same name may have revoked it. Neither is an
-      // error.
-      if (errorCodeOf(error) !== 'ETCD_LEASE_NOT_FOUND') throw error;
-    });
+    // The lease may have expired, or a new election candidate with the same name may have revoked it.
+    await tolerateAsync(['ETCD_LEASE_NOT_FOUND'], () => etcd.lease.revoke(lease, { signal }));
   }
 }

@@ -1,6 +1,6 @@
 /** Implements the two ways to run a machine's supervisor: in the foreground in this process, or as a systemd unit. */
 import { existsSync } from 'node:fs';
-import { errorCodeOf, errorMessageOf } from '@flotilla/base';
+import { errorMessageOf, tolerate } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import {
   type PodWait,
@@ -107,11 +107,7 @@ export async function stopMachine({
   const running = readRunning(state.running);
   if (!running) return;
   const { pid, identity } = running;
-  try {
-    process.kill(pid, 'SIGTERM');
-  } catch (error) {
-    if (errorCodeOf(error) !== 'ESRCH') throw error;
-  }
+  tolerate(['ESRCH'], () => process.kill(pid, 'SIGTERM'));
   const stillRuns = () =>
     Promise.resolve(processIdentity(pid) === identity ? `the supervisor (process ${pid}) has not stopped` : undefined);
   // This wait ignores interrupts and `--timeout`, because the following steps require that the supervisor has exited.

@@ -5,7 +5,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorCodeOf } from '@flotilla/base';
+import { tolerate } from '@flotilla/base';
 import { type StateDirectory, generationFile, writeKeyFile } from '@flotilla/cluster';
 import { replaceFile } from '@flotilla/base/atomic-file';
 
@@ -27,11 +27,7 @@ export const newestGeneration = (state: StateDirectory): number =>
  * a restart.
  */
 export function rememberGeneration(state: StateDirectory, generation: number): void {
-  try {
-    replaceFile(state.generation, `${generation}\n`, { flush: true });
-  } catch (error) {
-    if (errorCodeOf(error) !== 'ENOSPC') throw error;
-  }
+  tolerate(['ENOSPC'], () => replaceFile(state.generation, `${generation}\n`, { flush: true }));
 }
 
 /**

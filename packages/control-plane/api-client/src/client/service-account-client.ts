@@ -5,7 +5,7 @@
  */
 import { type KubeObject, serviceAccounts } from '@flotilla/api';
 import { type Clock, isRecord, systemClock } from '@flotilla/base';
-import { isAlreadyExists, isNotFound, isUnauthorized } from '../transport/errors.ts';
+import { isNotFound, isUnauthorized, unlessAlreadyExists } from '../transport/errors.ts';
 import { badResponse } from '../transport/json.ts';
 import type { CallOptions, Transport } from '../transport/transport.ts';
 import { type ApiClient, type ApiClientOptions, type ObjectName, clientOver } from './client.ts';
@@ -80,11 +80,7 @@ async function requestToken(issuer: ApiClient, account: ObjectName, call: CallOp
   const ask = (): Promise<unknown> => accounts.subresource('token').create(account, request as KubeObject, call);
   const createAndAsk = async (error: unknown): Promise<unknown> => {
     if (!isNotFound(error)) throw error;
-    await accounts
-      .create({ apiVersion: 'v1', kind: 'ServiceAccount', metadata: account }, call)
-      .catch((failure: unknown) => {
-        if (!isAlreadyExists(failure)) throw failure;
-      });
+    await unlessAlreadyExists(accounts.create({ apiVersion: 'v1', kind: 'ServiceAccount', metadata: account }, call));
     return await ask();
   };
   // A NotFound from the token request is converted to another error. Otherwise the caller would conclude that the

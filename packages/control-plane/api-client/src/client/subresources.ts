@@ -6,7 +6,7 @@ import { type DeleteOptions, type KubeObject, type Pod, type Scale, pods } from 
 import type { ApiClient, ChangeOptions, ObjectName, ResourceType } from './client.ts';
 import type { CallOptions } from '../transport/transport.ts';
 
-export interface PodBinding {
+interface PodBinding {
   /** The pod to bind. If its metadata has a uid, the binding succeeds only if the stored pod has the same uid. */
   readonly pod: Pick<Pod, 'metadata'>;
   readonly node: string;

@@ -39,7 +39,7 @@ import { type History, type HistoryEvent, createHistory, withResourceVersion } f
 import { collectionName, memoryRegistry, storageKey } from './memory-registry.ts';
 import { checkedJson } from '../transport/large-integers.ts';
 
-export type MemoryVerb = 'get' | 'list' | 'watch' | 'create' | 'update' | 'patch' | 'delete';
+type MemoryVerb = 'get' | 'list' | 'watch' | 'create' | 'update' | 'patch' | 'delete';
 
 export interface MemoryCall {
   readonly verb: MemoryVerb;

@@ -17,7 +17,7 @@ import { type Clock, createTtlCache, publicKeyHash } from '@flotilla/base';
 import { shownCertificate } from '@flotilla/wire';
 import type { ApiClient } from '../client/client.ts';
 
-export type RequestedAccess = Pick<SubjectAccessReview['spec'], 'resourceAttributes' | 'nonResourceAttributes'>;
+type RequestedAccess = Pick<SubjectAccessReview['spec'], 'resourceAttributes' | 'nonResourceAttributes'>;
 
 /**
  * Authenticates and authorizes requests through the API server. Both methods reject if the request to the API server

@@ -3,10 +3,5 @@
  * components.
  */
 export { clientMetrics } from './client-metrics.ts';
-export {
-  type DelegatedAccess,
-  type RequestedAccess,
-  anonymousUser,
-  createDelegatedAccess,
-} from './delegated-access.ts';
-export { type MetricsServer, type SecureServing, startMetricsServer } from './metrics-server.ts';
+export { anonymousUser, createDelegatedAccess } from './delegated-access.ts';
+export { type SecureServing, startMetricsServer } from './metrics-server.ts';

@@ -45,7 +45,7 @@ export interface MetricsServerOptions {
   readonly logger: Logger;
 }
 
-export interface MetricsServer {
+interface MetricsServer {
   readonly port: number;
   close(): Promise<void>;
 }

@@ -49,11 +49,25 @@ export function isUnimplemented(error: unknown): error is OperatingError {
 }
 
 /** Awaits a call and returns its result, or undefined if the call fails with NotFound. */
-export async function unlessNotFound<T>(call: Promise<T>): Promise<T | undefined> {
+export function unlessNotFound<T>(call: Promise<T>): Promise<T | undefined> {
+  return unless(isNotFound, call);
+}
+
+/** Awaits a call and returns its result, or undefined if the call fails with AlreadyExists. */
+export function unlessAlreadyExists<T>(call: Promise<T>): Promise<T | undefined> {
+  return unless(isAlreadyExists, call);
+}
+
+/** Awaits a call and returns its result, or undefined if the call fails with Forbidden. */
+export function unlessForbidden<T>(call: Promise<T>): Promise<T | undefined> {
+  return unless(isForbidden, call);
+}
+
+async function unless<T>(isExpected: (error: unknown) => boolean, call: Promise<T>): Promise<T | undefined> {
   try {
     return await call;
   } catch (error) {
-    if (isNotFound(error)) return undefined;
+    if (isExpected(error)) return undefined;
     throw error;
   }
 }

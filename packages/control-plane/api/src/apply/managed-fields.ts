@@ -36,7 +36,7 @@ import { mergeConfiguration, removeFields } from './merge-configuration.ts';
 import { setOfValue, withAtomicValues } from './set-of-value.ts';
 import { rootPlace } from './shape.ts';
 
-export interface TrackedWrite {
+interface TrackedWrite {
   readonly kind: Kind;
   /** The stored object, converted to the request's API version. It is undefined on create. */
   readonly live: KubeObject | undefined;

@@ -14,19 +14,19 @@ interface VersionEntry {
   readonly version: string;
 }
 
-export interface ApiVersions {
+interface ApiVersions {
   readonly kind: 'APIVersions';
   readonly versions: readonly string[];
   readonly serverAddressByClientCIDRs: readonly { readonly clientCIDR: string; readonly serverAddress: string }[];
 }
 
-export interface ApiGroup {
+interface ApiGroup {
   readonly name: string;
   readonly versions: readonly VersionEntry[];
   readonly preferredVersion: VersionEntry;
 }
 
-export interface ApiResource {
+interface ApiResource {
   readonly name: string;
   readonly singularName: string;
   readonly namespaced: boolean;

@@ -7,7 +7,7 @@ import { buildOpenApiV3Paths } from './paths.ts';
 import { protocolModels, publishedInfo, publishedPaths, publishedSchemas } from './published-models.ts';
 import { toOpenApiV3Component, scalarComponents, type OpenApiSchema } from './schemas.ts';
 
-export interface OpenApiDocument {
+interface OpenApiDocument {
   readonly openapi: '3.0.0';
   readonly info: { readonly title: string; readonly version: string };
   readonly paths: Readonly<Record<string, OpenApiSchema>>;

@@ -7,7 +7,7 @@ import { ApiError, badRequest, requestEntityTooLarge, unprocessable } from '../s
 import { JsonDocument } from './json-document.ts';
 
 /** Maximum number of operations in a JSON patch, as in Kubernetes. */
-export const jsonPatchMaxOperations = 10_000;
+const jsonPatchMaxOperations = 10_000;
 
 type Operation =
   | { readonly op: 'add' | 'replace' | 'test'; readonly path: string; readonly value: unknown }

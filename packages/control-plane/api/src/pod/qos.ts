@@ -6,7 +6,7 @@ import type { Pod, PodSpec, ResourceList } from '../object.ts';
 import { compareQuantities, parseQuantity } from '../units/quantity.ts';
 import { hasPodLevelResources } from './pod-level-defaults.ts';
 
-export type QosClass = 'Guaranteed' | 'Burstable' | 'BestEffort';
+type QosClass = 'Guaranteed' | 'Burstable' | 'BestEffort';
 
 const counted = ['cpu', 'memory'];
 

@@ -113,9 +113,6 @@ export interface Field {
   readonly initial?: unknown;
 }
 
-/** The TypeScript type of a schema's decoded values. */
-export type TypeOf<S> = S extends Schema<infer T> ? T : never;
-
 /**
  * The schema of untyped values. When such values are merged, objects are merged key by key at any depth, and all other
  * values are replaced as a whole.

@@ -7,7 +7,7 @@ import type { Resource } from '../resource.ts';
 import type { KubeObject } from '../object.ts';
 import { badRequest } from '../status.ts';
 
-export interface FieldRequirement {
+interface FieldRequirement {
   readonly label: string;
   readonly equal: boolean;
   readonly value: string;

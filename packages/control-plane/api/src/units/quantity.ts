@@ -5,7 +5,7 @@
  */
 import { OperatingError } from '@flotilla/base';
 
-export type QuantityNotation = 'decimal' | 'binary' | 'exponent';
+type QuantityNotation = 'decimal' | 'binary' | 'exponent';
 
 export interface Quantity {
   readonly nanos: bigint;

@@ -1,8 +1,8 @@
-/** Validates a webhook's `clientConfig`: a URL or a Service reference. */
+/** Validates a webhook's `clientConfig`, which is a URL or a Service reference, and the review versions that it takes. */
 import { type FieldError, invalidField, requiredField } from '../field-error.ts';
 import type { admissionregistrationV1 as v1 } from '../object.ts';
-import { notEmpty } from './checks.ts';
-import { dnsSubdomainProblems, portNumberProblems } from './names.ts';
+import { checkEach, findRepeatedIndexes, notEmpty } from './checks.ts';
+import { dns1035LabelProblems, dnsSubdomainProblems, portNumberProblems } from './names.ts';
 
 const form = '; desired format: https://host[/path]';
 
@@ -70,5 +70,27 @@ export function clientErrors({ url, service }: v1.WebhookClientConfig, path: str
   return [
     ...(url === undefined ? [] : urlErrors(url, `${path}.url`)),
     ...(service ? serviceErrors(service, `${path}.service`) : []),
+  ];
+}
+
+export const reviewVersions: readonly string[] = ['v1', 'v1beta1'];
+
+/** @param ifEmpty the detail of the error for an empty list */
+export function reviewVersionErrors(
+  versions: readonly string[],
+  path: string,
+  ifEmpty?: string,
+): readonly FieldError[] {
+  if (versions.length === 0) return [requiredField(path, ifEmpty)];
+  const again = findRepeatedIndexes(versions, (version) => version);
+  return [
+    ...checkEach(versions, path, (version, at, index) =>
+      again.has(index)
+        ? [invalidField(at, version, 'duplicate version')]
+        : dns1035LabelProblems(version).map((problem) => invalidField(at, version, problem)),
+    ),
+    ...(versions.some((version) => reviewVersions.includes(version))
+      ? []
+      : [invalidField(path, versions, `must include at least one of ${reviewVersions.join(', ')}`)]),
   ];
 }

@@ -4,7 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errorCodeOf } from '@flotilla/base';
+import { tolerateAsync } from '@flotilla/base';
 import { documentAnswer, createDocument } from '../discovery/document.ts';
 import type { Answer, Exchange } from '../http/exchange.ts';
 
@@ -38,14 +38,8 @@ export async function pageFile({ directory, whyDisabled }: Dashboard, exchange: 
   const name = exchange.url.pathname.slice(pageRoot.length) || 'index.html';
   const mediaType = mediaTypes.get(/^[\w-]{1,100}\.(\w+)$/.exec(name)?.[1] ?? '');
   if (mediaType === undefined) return undefined;
-  try {
-    const answer = documentAnswer(createDocument(await readFile(join(directory, name))), exchange, mediaType);
-    return {
-      ...answer,
-      headers: { ...answer.headers, 'content-security-policy': policy, 'cache-control': 'no-cache' },
-    };
-  } catch (error) {
-    if (errorCodeOf(error) === 'ENOENT') return undefined;
-    throw error;
-  }
+  const bytes = await tolerateAsync(['ENOENT'], () => readFile(join(directory, name)));
+  if (!bytes) return undefined;
+  const answer = documentAnswer(createDocument(bytes), exchange, mediaType);
+  return { ...answer, headers: { ...answer.headers, 'content-security-policy': policy, 'cache-control': 'no-cache' } };
 }

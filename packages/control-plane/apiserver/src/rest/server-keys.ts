@@ -21,7 +21,7 @@ import {
   serverTokens,
   unauthorized,
 } from '@flotilla/api';
-import { errorCodeOf, isRecord } from '@flotilla/base';
+import { isRecord, tolerateAsync } from '@flotilla/base';
 import { type ServerKeyFiles, findServerToken } from '../authentication/server-tokens.ts';
 import type { KnownObjects } from '../cache/known-objects.ts';
 import { type Answer, type Exchange, jsonAnswer } from '../http/exchange.ts';
@@ -121,11 +121,8 @@ async function bindToken(
 async function readKeys({ directory, names }: ServerKeyFiles): Promise<Record<string, string>> {
   const keys: Record<string, string> = {};
   for (const name of names) {
-    try {
-      keys[name] = await readFile(join(directory, name), 'utf8');
-    } catch (error) {
-      if (errorCodeOf(error) !== 'ENOENT') throw error;
-    }
+    const key = await tolerateAsync(['ENOENT'], () => readFile(join(directory, name), 'utf8'));
+    if (key !== undefined) keys[name] = key;
   }
   return keys;
 }

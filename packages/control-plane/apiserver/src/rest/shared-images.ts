@@ -6,7 +6,7 @@ import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { tooManyRequests } from '@flotilla/api';
-import { errorCodeOf } from '@flotilla/base';
+import { tolerateAsync } from '@flotilla/base';
 import type { Exchange, StreamAnswer } from '../http/exchange.ts';
 import { plainFailure } from '../request/failure.ts';
 
@@ -34,7 +34,7 @@ export function sharedImagesHandler(directory: string): (exchange: Exchange) => 
   return async ({ url, request }) => {
     const hex = /\/(?:manifests|blobs)\/sha256:([0-9a-f]{64})$/.exec(url.pathname)?.[1];
     const path = hex && join(directory, 'blobs/sha256', hex);
-    const size = path && (await sizeOf(path));
+    const size = path && (await tolerateAsync(['ENOENT'], () => stat(path)))?.size;
     if (!path || typeof size !== 'number') throw plainFailure(404, 'this server has no such blob');
     if (downloads >= maxDownloads) throw tooManyRequests('too many downloads of images', 1);
     const asked = Number(/^bytes=(\d+)-$/.exec(String(request.headers['range']))?.[1] ?? 0);
@@ -43,13 +43,4 @@ export function sharedImagesHandler(directory: string): (exchange: Exchange) => 
     const headers = { 'content-type': 'application/octet-stream', ...range };
     return { code: range ? 206 : 200, headers, chunks: read(path, start) };
   };
-}
-
-async function sizeOf(path: string): Promise<number | undefined> {
-  try {
-    return (await stat(path)).size;
-  } catch (error) {
-    if (errorCodeOf(error) === 'ENOENT') return undefined;
-    throw error;
-  }
 }

@@ -12,7 +12,7 @@ import {
   typeWarnings,
   validatingAdmissionPolicies,
 } from '@flotilla/api';
-import { isNotFound, keyOf } from '@flotilla/api-client';
+import { keyOf, unlessNotFound } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
 
 export const admissionPolicyStatusController: ControllerDefinition = {
@@ -34,11 +34,9 @@ export const admissionPolicyStatusController: ControllerDefinition = {
       const expressionWarnings = typeWarnings(policy.spec, [...builtinKinds.kinds, ...custom]);
       const typeChecking = expressionWarnings.length > 0 ? { expressionWarnings } : {};
       const status = { ...policy.status, observedGeneration, typeChecking };
-      try {
-        await client.resource(validatingAdmissionPolicies).updateStatus({ ...policy, status }, { signal });
-      } catch (error) {
-        if (!isNotFound(error)) throw error;
-      }
+      await unlessNotFound(
+        client.resource(validatingAdmissionPolicies).updateStatus({ ...policy, status }, { signal }),
+      );
     };
   },
 };

@@ -4,7 +4,7 @@
  * whose outcome is unknown is retried until the outcome is known.
  */
 import { ApiError, type VolumeAttachment, volumeAttachments } from '@flotilla/api';
-import { isAlreadyExists } from '@flotilla/api-client';
+import { unlessAlreadyExists } from '@flotilla/api-client';
 import { readLive } from '../caches/live-read.ts';
 import type { ControllerContext } from '../framework/controller.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
@@ -28,12 +28,8 @@ export function createAttachmentWriter({ caches, client }: ControllerContext): A
     attachment: VolumeAttachment,
     signal: AbortSignal,
   ): Promise<VolumeAttachment | undefined> => {
-    try {
-      return await resource.create(attachment, { signal });
-    } catch (error) {
-      if (!isAlreadyExists(error)) throw error;
-      return await readLive(resource, attachment.metadata, signal);
-    }
+    const created = await unlessAlreadyExists(resource.create(attachment, { signal }));
+    return created ?? (await readLive(resource, attachment.metadata, signal));
   };
   const create: AttachmentWriter['create'] = async (volume, attachment, signal) => {
     unanswered.set(volume, attachment);

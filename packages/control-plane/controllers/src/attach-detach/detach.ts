@@ -3,7 +3,7 @@
  * is considered lost.
  */
 import { type Node, type VolumeAttachment, isReady, nodes, volumeAttachments } from '@flotilla/api';
-import { isNotFound } from '@flotilla/api-client';
+import { unlessNotFound } from '@flotilla/api-client';
 import { readLive } from '../caches/live-read.ts';
 import type { ControllerContext } from '../framework/controller.ts';
 import { hasOutOfServiceTaint } from '../node-lifecycle/taints.ts';
@@ -46,11 +46,7 @@ export async function detachVolume(
   // The volume is removed from the node's status before the detach, so that the kubelet does not start a new mount.
   if (node) await writeListing(client, { node, volume, isAttached: false }, signal);
   const { name, uid = '' } = attachment.metadata;
-  try {
-    await client.resource(volumeAttachments).delete({ name }, { preconditions: { uid } }, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-  }
+  await unlessNotFound(client.resource(volumeAttachments).delete({ name }, { preconditions: { uid } }, { signal }));
   return 0;
 }
 

@@ -16,7 +16,7 @@ import {
   sameWhenStored,
   scaledValue,
 } from '@flotilla/api';
-import { isNotFound, keyOf } from '@flotilla/api-client';
+import { keyOf, unlessNotFound } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { findDependents, findOwners, selectingOwner } from '../ownership/owner-kind.ts';
 import { type PodWriter, createPodWriter } from '../ownership/pod-writer.ts';
@@ -192,10 +192,6 @@ async function writeStatus(
   };
   const reported = { ...set, status };
   if (sameWhenStored(daemonSets, reported, set)) return undefined;
-  try {
-    await context.client.resource(daemonSets).updateStatus(reported, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-  }
+  await unlessNotFound(context.client.resource(daemonSets).updateStatus(reported, { signal }));
   return undefined;
 }

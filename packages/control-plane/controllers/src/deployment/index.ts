@@ -3,7 +3,7 @@
  * down, within the limits of the Deployment's strategy.
  */
 import { type ReplicaSet, deployments, pods, replicaSets } from '@flotilla/api';
-import { isNotFound, keyOf } from '@flotilla/api-client';
+import { keyOf, unlessNotFound } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
 import { controllerAmong, findDependents, findOwners, selectingOwner } from '../ownership/owner-kind.ts';
@@ -92,12 +92,8 @@ async function removeOldReplicaSets({ context, rollout, signal }: Step): Promise
   const alive = rollout.old.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   for (const { metadata } of removable.slice(0, Math.max(0, alive.length - limit))) {
     const { name, namespace, uid = '' } = metadata;
-    try {
-      const options = { preconditions: { uid } };
-      await context.client.resource(replicaSets).delete({ name, namespace }, options, { signal });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    const options = { preconditions: { uid } };
+    await unlessNotFound(context.client.resource(replicaSets).delete({ name, namespace }, options, { signal }));
   }
 }
 

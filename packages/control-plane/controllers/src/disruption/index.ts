@@ -21,7 +21,7 @@ import {
   scaledValue,
   timestamp,
 } from '@flotilla/api';
-import { isNotFound, isUnreachable, keyOf } from '@flotilla/api-client';
+import { isUnreachable, keyOf, unlessNotFound } from '@flotilla/api-client';
 import { errorMessageOf } from '@flotilla/base';
 import type { CachedResource } from '../caches/every-resource.ts';
 import type { Index } from '../caches/caches.ts';
@@ -215,9 +215,5 @@ async function writeStatus(
     },
   };
   if (sameWhenStored(podDisruptionBudgets, reported, budget)) return;
-  try {
-    await client.resource(podDisruptionBudgets).updateStatus(reported, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-  }
+  await unlessNotFound(client.resource(podDisruptionBudgets).updateStatus(reported, { signal }));
 }

@@ -15,7 +15,7 @@ import {
   sameWhenStored,
   services,
 } from '@flotilla/api';
-import { isAlreadyExists, isNamespaceTerminating, isNotFound, keyOf } from '@flotilla/api-client';
+import { isAlreadyExists, isNamespaceTerminating, keyOf, unlessNotFound } from '@flotilla/api-client';
 import type { Index } from '../caches/caches.ts';
 import type { AddressFamily } from '../endpoint-slice/endpoints.ts';
 import { type SliceNamer, managedByLabel, serviceNameLabel, sliceNamer } from '../endpoint-slice/metadata.ts';
@@ -67,11 +67,7 @@ export const endpointSliceMirroringController: ControllerDefinition = {
       }
       for (const { metadata } of unwanted.values()) {
         const { name, namespace, uid = '' } = metadata;
-        try {
-          await resource.delete({ name, namespace }, { preconditions: { uid } }, { signal });
-        } catch (error) {
-          if (!isNotFound(error)) throw error;
-        }
+        await unlessNotFound(resource.delete({ name, namespace }, { preconditions: { uid } }, { signal }));
       }
     };
   },

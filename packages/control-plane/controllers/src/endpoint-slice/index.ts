@@ -15,7 +15,7 @@ import {
   sameWhenStored,
   services,
 } from '@flotilla/api';
-import { isAlreadyExists, isNotFound, keyOf } from '@flotilla/api-client';
+import { isAlreadyExists, keyOf, unlessNotFound } from '@flotilla/api-client';
 import type { Caches, Index } from '../caches/caches.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { createOwnWrites } from '../ownership/own-writes.ts';
@@ -62,11 +62,7 @@ export const endpointSliceController: ControllerDefinition = {
 
     const remove = async ({ metadata }: EndpointSlice, signal: AbortSignal): Promise<void> => {
       const { name, namespace, uid = '' } = metadata;
-      try {
-        await resource.delete({ name, namespace }, { preconditions: { uid } }, { signal });
-      } catch (error) {
-        if (!isNotFound(error)) throw error;
-      }
+      await unlessNotFound(resource.delete({ name, namespace }, { preconditions: { uid } }, { signal }));
     };
     const write = async (slice: EndpointSlice, signal: AbortSignal): Promise<EndpointSlice> => {
       if (slice.metadata.resourceVersion !== undefined)

@@ -3,7 +3,7 @@
  * Events.
  */
 import { type autoscalingV2, horizontalPodAutoscalers, sameWhenStored, timestamp } from '@flotilla/api';
-import { isNotFound } from '@flotilla/api-client';
+import { unlessNotFound } from '@flotilla/api-client';
 import type { ControllerContext } from '../framework/controller.ts';
 import type { Condition } from './decision.ts';
 import type { MetricsReader } from './metrics.ts';
@@ -74,9 +74,5 @@ export async function reportAutoscalerStatus(
     },
   };
   if (sameWhenStored(horizontalPodAutoscalers, reported, autoscaler)) return;
-  try {
-    await context.client.resource(horizontalPodAutoscalers).updateStatus(reported, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-  }
+  await unlessNotFound(context.client.resource(horizontalPodAutoscalers).updateStatus(reported, { signal }));
 }

@@ -17,7 +17,7 @@ import {
   sameWhenStored,
   timestamp,
 } from '@flotilla/api';
-import { isNotFound, keyOf } from '@flotilla/api-client';
+import { isNotFound, keyOf, unlessNotFound } from '@flotilla/api-client';
 import type { Index } from '../caches/caches.ts';
 import { patchCached } from '../caches/patch-cached.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
@@ -152,11 +152,7 @@ async function withFinalizers(
 ): Promise<void> {
   const update = async (pod: Pod): Promise<void> => {
     const finalizers = change(pod.metadata.finalizers ?? []);
-    try {
-      await patchCached(client.resource(pods), pod, { metadata: { finalizers } }, { signal });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    await unlessNotFound(patchCached(client.resource(pods), pod, { metadata: { finalizers } }, { signal }));
   };
   const outcomes = await Promise.allSettled(changed.map(update));
   const failed = outcomes.find((outcome) => outcome.status === 'rejected');

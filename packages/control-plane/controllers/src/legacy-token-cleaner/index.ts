@@ -18,7 +18,7 @@ import {
   secrets,
   serviceAccounts,
 } from '@flotilla/api';
-import { isNotFound, keyOf } from '@flotilla/api-client';
+import { keyOf, unlessNotFound } from '@flotilla/api-client';
 import { patchCached } from '../caches/patch-cached.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { serviceAccountKeyOf } from '../service-account-token/index.ts';
@@ -38,13 +38,9 @@ export const legacyTokenCleaner: ControllerDefinition = {
     return async (key, signal) => {
       const secret = caches.of(secrets).get(key);
       if (!secret || serviceAccountKeyOf(secret) === undefined) return undefined;
-      try {
-        if (isUnused(context, secret)) await retire(context, secret, signal);
-      } catch (error) {
-        // NotFound means that the Secret was deleted, or that the tracking ConfigMap is missing because the API server
-        // does not record token use.
-        if (!isNotFound(error)) throw error;
-      }
+      // NotFound means that the Secret was deleted, or that the tracking ConfigMap is missing because the API server
+      // does not record token use.
+      if (isUnused(context, secret)) await unlessNotFound(retire(context, secret, signal));
       return { requeueAfterMs: dayMs };
     };
   },

@@ -28,7 +28,7 @@ import {
   storageClasses,
   volumeNodeLabel,
 } from '@flotilla/api';
-import { isAlreadyExists, isNotFound, isUnreachable, keyOf, nameKey } from '@flotilla/api-client';
+import { isAlreadyExists, isUnreachable, keyOf, nameKey, unlessNotFound } from '@flotilla/api-client';
 import { errorMessageOf } from '@flotilla/base';
 import type { Index } from '../caches/caches.ts';
 import { readLive } from '../caches/live-read.ts';
@@ -221,9 +221,5 @@ async function remove({ recorder }: ControllerContext, { place, volume }: Reclai
 
 async function deleteVolume({ client }: ControllerContext, { metadata }: PersistentVolume, signal: AbortSignal) {
   const { name, uid = '' } = metadata;
-  try {
-    await client.resource(persistentVolumes).delete({ name }, { preconditions: { uid } }, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-  }
+  await unlessNotFound(client.resource(persistentVolumes).delete({ name }, { preconditions: { uid } }, { signal }));
 }

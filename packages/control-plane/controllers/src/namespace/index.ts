@@ -3,7 +3,7 @@
  * finalizer, which completes the deletion. Status conditions and an Event report what blocks the deletion.
  */
 import { type Namespace, namespaceFinalizer, namespaces, timestamp } from '@flotilla/api';
-import { type ApiClient, isNotFound, keyOf } from '@flotilla/api-client';
+import { type ApiClient, keyOf, unlessNotFound } from '@flotilla/api-client';
 import { blockedDeletions } from '../framework/blocked-deletions.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
 import { contentConditions, troublesText } from './conditions.ts';
@@ -43,11 +43,7 @@ async function finalize(client: ApiClient, namespace: Namespace, signal: AbortSi
   const finalizers = (namespace.spec.finalizers ?? []).filter((name) => name !== namespaceFinalizer);
   const finalized = { ...namespace, spec: { ...namespace.spec, finalizers } };
   const { name } = namespace.metadata;
-  try {
-    await client.resource(namespaces).subresource('finalize').update({ name }, finalized, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-  }
+  await unlessNotFound(client.resource(namespaces).subresource('finalize').update({ name }, finalized, { signal }));
 }
 
 interface Remaining {
@@ -65,9 +61,5 @@ async function tellRemaining(
   const conditions = contentConditions(known, content, now);
   if (conditions === known) return;
   const told = { ...namespace, status: { ...namespace.status, conditions } };
-  try {
-    await client.resource(namespaces).updateStatus(told, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-  }
+  await unlessNotFound(client.resource(namespaces).updateStatus(told, { signal }));
 }

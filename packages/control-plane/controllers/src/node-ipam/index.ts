@@ -3,7 +3,7 @@
  * its pod CIDRs for as long as it exists.
  */
 import { type Node, nodes } from '@flotilla/api';
-import { isNotFound, keyOf } from '@flotilla/api-client';
+import { keyOf, unlessNotFound } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
 import { divideClusterCidr } from './parts.ts';
 
@@ -45,11 +45,7 @@ export const nodeIpamController: ControllerDefinition = {
       }
       given.set(key, ranges);
       const spec = { ...node.spec, podCIDR: ranges[0], podCIDRs: ranges };
-      try {
-        await client.resource(nodes).update({ ...node, spec }, { signal });
-      } catch (error) {
-        if (!isNotFound(error)) throw error;
-      }
+      await unlessNotFound(client.resource(nodes).update({ ...node, spec }, { signal }));
       return undefined;
     };
   },

@@ -4,7 +4,7 @@
  * the annotation, which exists for kubelets that poll.
  */
 import { nodes } from '@flotilla/api';
-import { isNotFound, keyOf } from '@flotilla/api-client';
+import { keyOf, unlessNotFound } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';
 
 const annotation = 'node.alpha.kubernetes.io/ttl';
@@ -54,11 +54,9 @@ export const nodeTtlController: ControllerDefinition = {
       const ttl = String(step.ttlSeconds);
       if (!node || node.metadata.annotations?.[annotation] === ttl) return;
       const body = { metadata: { annotations: { [annotation]: ttl } } };
-      try {
-        await client.resource(nodes).patch({ name }, { type: 'application/merge-patch+json', body }, { signal });
-      } catch (error) {
-        if (!isNotFound(error)) throw error;
-      }
+      await unlessNotFound(
+        client.resource(nodes).patch({ name }, { type: 'application/merge-patch+json', body }, { signal }),
+      );
     };
   },
 };

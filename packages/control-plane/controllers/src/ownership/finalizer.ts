@@ -1,6 +1,6 @@
 /** Removes a finalizer from an object, so that its deletion can finish. */
 import type { KubeObject } from '@flotilla/api';
-import { type ResourceType, isNotFound } from '@flotilla/api-client';
+import { type ResourceType, unlessNotFound } from '@flotilla/api-client';
 import type { ControllerContext } from '../framework/controller.ts';
 
 interface Held<T extends KubeObject> {
@@ -20,9 +20,7 @@ export async function removeFinalizer<T extends KubeObject>(
   signal: AbortSignal,
 ): Promise<void> {
   const finalizers = object.metadata.finalizers?.filter((one) => one !== finalizer);
-  try {
-    await client.resource(type).update({ ...object, metadata: { ...object.metadata, finalizers } }, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-  }
+  await unlessNotFound(
+    client.resource(type).update({ ...object, metadata: { ...object.metadata, finalizers } }, { signal }),
+  );
 }

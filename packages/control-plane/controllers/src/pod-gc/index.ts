@@ -4,7 +4,7 @@
  * threshold.
  */
 import { type Node, type Pod, isFinished, isReady, isTerminating, nodes, pods } from '@flotilla/api';
-import { isLeaderFenced, isNotFound, keyOf } from '@flotilla/api-client';
+import { isLeaderFenced, keyOf, unlessNotFound } from '@flotilla/api-client';
 import type { Index } from '../caches/caches.ts';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { hasOutOfServiceTaint } from '../node-lifecycle/taints.ts';
@@ -104,13 +104,7 @@ function isOutOfService(node: Node): boolean {
 }
 
 async function isGone({ client }: ControllerContext, name: string, signal: AbortSignal): Promise<boolean> {
-  try {
-    await client.resource(nodes).get({ name }, { signal });
-    return false;
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-    return true;
-  }
+  return !(await unlessNotFound(client.resource(nodes).get({ name }, { signal })));
 }
 
 async function removeLost(

@@ -3,7 +3,7 @@
  * node is down.
  */
 import { type Pod, type PodCondition, findCondition, pods, timestamp } from '@flotilla/api';
-import { type ApiClient, isNotFound } from '@flotilla/api-client';
+import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { patchCached } from '../caches/patch-cached.ts';
 
 export type NewCondition = Pick<PodCondition, 'type' | 'status' | 'reason' | 'message' | 'observedGeneration'>;
@@ -25,11 +25,7 @@ export async function markPod(client: ApiClient, mark: PodMark, signal: AbortSig
   if (isKnown && pod.status?.phase === phase) return;
   const others = (pod.status?.conditions ?? []).filter(({ type }) => type !== condition?.type);
   const conditions = condition ? [...others, { ...condition, lastTransitionTime: timestamp(nowMs) }] : others;
-  try {
-    await patchCached(client.resource(pods), pod, { status: { phase, conditions } }, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-  }
+  await unlessNotFound(patchCached(client.resource(pods), pod, { status: { phase, conditions } }, { signal }));
 }
 
 /** Deletes a pod, with the given grace period if there is one. Succeeds if the pod no longer exists. */
@@ -40,9 +36,5 @@ export async function removePod(
 ): Promise<void> {
   const { name, namespace, uid = '' } = metadata;
   const options = { preconditions: { uid }, ...(graceSeconds !== undefined && { gracePeriodSeconds: graceSeconds }) };
-  try {
-    await client.resource(pods).delete({ name, namespace }, options, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-  }
+  await unlessNotFound(client.resource(pods).delete({ name, namespace }, options, { signal }));
 }

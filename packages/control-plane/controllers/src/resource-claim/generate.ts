@@ -13,7 +13,7 @@ import {
   resourceClaimTemplates,
   resourceClaims,
 } from '@flotilla/api';
-import { isAlreadyExists, isNamespaceTerminating, isNotFound, keyOf } from '@flotilla/api-client';
+import { isAlreadyExists, isNamespaceTerminating, keyOf, unlessNotFound } from '@flotilla/api-client';
 import { errorMessageOf } from '@flotilla/base';
 import type { Caches } from '../caches/caches.ts';
 import { patchCached } from '../caches/patch-cached.ts';
@@ -59,11 +59,7 @@ export async function generateClaims(
   }
   const resourceClaimStatuses = [...statuses.values()];
   if (deepEqual(resourceClaimStatuses, known)) return;
-  try {
-    await patchCached(client.resource(pods), pod, { status: { resourceClaimStatuses } }, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-  }
+  await unlessNotFound(patchCached(client.resource(pods), pod, { status: { resourceClaimStatuses } }, { signal }));
 }
 
 /**

@@ -16,7 +16,7 @@ import {
   podTemplateHash,
   stableJson,
 } from '@flotilla/api';
-import { isAlreadyExists, isNotFound } from '@flotilla/api-client';
+import { unlessAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import type { ControllerContext } from '../framework/controller.ts';
 import { type OwnerKind, findDependents } from '../ownership/owner-kind.ts';
 
@@ -94,12 +94,8 @@ export async function revisionHistory<T extends Versioned>(
   }
 
   async function createOrFind(wanted: ControllerRevision): Promise<ControllerRevision | undefined> {
-    try {
-      return await resource.create(wanted, { signal });
-    } catch (error) {
-      if (!isAlreadyExists(error)) throw error;
-    }
-    return await resource.get(wanted.metadata, { signal });
+    const created = await unlessAlreadyExists(resource.create(wanted, { signal }));
+    return created ?? (await resource.get(wanted.metadata, { signal }));
   }
 }
 
@@ -158,11 +154,7 @@ export async function truncateHistory(
   const dead = all.filter((revision) => !isLive(revision));
   for (const { metadata } of dead.slice(0, Math.max(0, dead.length - (owner.spec.revisionHistoryLimit ?? 10)))) {
     const { name, namespace, uid = '' } = metadata;
-    try {
-      const resource = client.resource(controllerRevisions);
-      await resource.delete({ name, namespace }, { preconditions: { uid } }, { signal });
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+    const resource = client.resource(controllerRevisions);
+    await unlessNotFound(resource.delete({ name, namespace }, { preconditions: { uid } }, { signal }));
   }
 }

@@ -4,7 +4,7 @@
  * the Secret and the ServiceAccount exist. The Secret is deleted if its ServiceAccount no longer exists.
  */
 import { type Secret, type ServiceAccount, secrets, serviceAccounts } from '@flotilla/api';
-import { type ApiClient, isNotFound, keyOf } from '@flotilla/api-client';
+import { type ApiClient, isNotFound, keyOf, unlessNotFound } from '@flotilla/api-client';
 import { type SigningKey, readSigningKey } from '@flotilla/base/token-signing';
 import type { Index } from '../caches/caches.ts';
 import type { ControllerDefinition } from '../framework/controller.ts';
@@ -69,12 +69,7 @@ export const serviceAccountTokenController: ControllerDefinition = {
  */
 async function read(client: ApiClient, key: string, signal: AbortSignal): Promise<ServiceAccount | undefined> {
   const [namespace, name = ''] = key.split('/');
-  try {
-    return await client.resource(serviceAccounts).get({ namespace, name }, { signal });
-  } catch (error) {
-    if (isNotFound(error)) return undefined;
-    throw error;
-  }
+  return await unlessNotFound(client.resource(serviceAccounts).get({ namespace, name }, { signal }));
 }
 
 /**

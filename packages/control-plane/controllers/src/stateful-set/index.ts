@@ -13,7 +13,7 @@ import {
   sameWhenStored,
   statefulSets,
 } from '@flotilla/api';
-import { isNotFound, keyOf } from '@flotilla/api-client';
+import { keyOf, unlessNotFound } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 import { findDependents, findOwners, selectingOwner } from '../ownership/owner-kind.ts';
 import { type PodEventTexts, type PodWriter, createPodWriter } from '../ownership/pod-writer.ts';
@@ -160,9 +160,5 @@ async function writeStatus(
   });
   const reported = { ...set, status };
   if (sameWhenStored(statefulSets, reported, set)) return;
-  try {
-    await context.client.resource(statefulSets).updateStatus(reported, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-  }
+  await unlessNotFound(context.client.resource(statefulSets).updateStatus(reported, { signal }));
 }

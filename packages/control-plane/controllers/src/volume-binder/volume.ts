@@ -9,7 +9,7 @@ import {
   persistentVolumes,
   provisionedByAnnotation,
 } from '@flotilla/api';
-import { isNotFound, nameKey } from '@flotilla/api-client';
+import { nameKey, unlessNotFound } from '@flotilla/api-client';
 import type { ControllerContext } from '../framework/controller.ts';
 
 export async function settleVolume(
@@ -48,12 +48,7 @@ async function findClaim(
 ) {
   const cached = caches.of(persistentVolumeClaims).get(nameKey(at));
   if (cached?.metadata.uid === uid) return cached;
-  try {
-    return await client.resource(persistentVolumeClaims).get(at, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-    return undefined;
-  }
+  return await unlessNotFound(client.resource(persistentVolumeClaims).get(at, { signal }));
 }
 
 async function writePhase(

@@ -14,7 +14,7 @@ import {
   persistentVolumes,
   provisionedByAnnotation,
 } from '@flotilla/api';
-import { isNotFound, keyOf } from '@flotilla/api-client';
+import { keyOf, unlessNotFound } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
 
 export const volumeExpander: ControllerDefinition = {
@@ -35,11 +35,7 @@ export const volumeExpander: ControllerDefinition = {
         const message = 'waiting for an external controller to expand this PVC';
         return recorder.record(claim, { type: 'Normal', reason: 'ExternalExpanding', message });
       }
-      try {
-        await expand(context, { claim, volume }, signal);
-      } catch (error) {
-        if (!isNotFound(error)) throw error;
-      }
+      await unlessNotFound(expand(context, { claim, volume }, signal));
     };
   },
 };

@@ -21,11 +21,11 @@ import type { Diagnosis, PluginRejection } from './rejection.ts';
 import { prepareScorers, writeScores } from './scorers.ts';
 import type { Stopwatch } from './stopwatch.ts';
 
-export type CycleResult =
+type CycleResult =
   | { readonly outcome: 'fits'; readonly node: string }
   | { readonly outcome: 'unschedulable'; readonly diagnosis: Diagnosis };
 
-export interface CyclesInput {
+interface CyclesInput {
   readonly nodes: NodeTable;
   readonly profile: Profile;
   readonly nominations: Nominations;

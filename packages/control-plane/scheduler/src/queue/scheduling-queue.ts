@@ -32,7 +32,10 @@ import { BackoffPods } from './backoff-pods.ts';
 import { createHeap } from './heap.ts';
 import { UnschedulablePods, type Waiting } from './unschedulable-pods.ts';
 
-export interface SchedulingQueueOptions {
+/** An unschedulable pod is retried after this time even if no relevant cluster event occurred. */
+const unschedulableMaxMs = 300_000;
+
+interface SchedulingQueueOptions {
   /**
    * The scheduler's profiles. Only pods that belong to one of them are queued. The first profile's queueSort plugin
    * orders the queue.
@@ -43,11 +46,6 @@ export interface SchedulingQueueOptions {
   readonly clock: Clock;
   readonly backoffInitialMs?: number;
   readonly backoffMaxMs?: number;
-  /**
-   * Milliseconds after which an unschedulable pod is retried even if no relevant cluster event occurred. Default: 5
-   * minutes.
-   */
-  readonly unschedulableMaxMs?: number;
   /** Called for each pod that enters a sub-queue. */
   readonly onIncoming?: ((place: keyof QueueSizes, cause: MoveCause) => void) | undefined;
 }
@@ -115,7 +113,7 @@ const firstNode: EventsOfInterest = { nodeAdded: () => true };
 // oxlint-disable-next-line max-lines-per-function -- one queue, whose methods share its invariants
 export function createSchedulingQueue(options: SchedulingQueueOptions): SchedulingQueue {
   const { profiles, nodes, nominations, clock, onIncoming } = options;
-  const { backoffInitialMs = 1000, backoffMaxMs = 10_000, unschedulableMaxMs = 300_000 } = options;
+  const { backoffInitialMs = 1000, backoffMaxMs = 10_000 } = options;
   const pluginsByScheduler = new Map(
     profiles.map(({ schedulerName, plugins }) => [schedulerName, plugins.map(({ plugin }) => plugin)]),
   );

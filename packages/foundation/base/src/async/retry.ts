@@ -14,7 +14,7 @@ import { type Backoff, type BackoffOptions, createBackoff } from './backoff.ts';
 export type Delays = number | BackoffOptions;
 
 /** The warning for a failed attempt. It is logged again only if the reason changes, or after a success. */
-export interface FailureWarning {
+interface FailureWarning {
   readonly logger: Pick<Logger, 'warn'>;
   readonly message: string;
   readonly fields?: LogFields;

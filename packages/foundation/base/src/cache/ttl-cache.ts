@@ -2,12 +2,12 @@
 import type { Clock } from '../time/clock.ts';
 import { createBoundedMap } from './bounded-map.ts';
 
-export interface TtlCache<T> {
+interface TtlCache<T> {
   /** Returns the cached value, or calls `load` on a miss. */
   get(key: string, load: () => Promise<T>): T | Promise<T>;
 }
 
-export interface TtlCacheOptions<T> {
+interface TtlCacheOptions<T> {
   readonly clock: Clock;
   /** Maximum number of entries. */
   readonly capacity: number;

@@ -11,27 +11,27 @@ interface OptionBase {
   readonly placeholder?: string;
 }
 
-export interface StringOption extends OptionBase {
+interface StringOption extends OptionBase {
   readonly kind: 'string';
   readonly default?: string;
   /** Validates a value: returns an error message, or undefined. */
   readonly check?: (value: string) => string | undefined;
 }
 
-export interface IntegerOption extends OptionBase {
+interface IntegerOption extends OptionBase {
   readonly kind: 'integer';
   readonly default?: number;
   readonly min?: number;
   readonly max?: number;
 }
 
-export interface BooleanOption extends OptionBase {
+interface BooleanOption extends OptionBase {
   readonly kind: 'boolean';
   readonly default?: boolean;
 }
 
 /** A comma-separated list. If the flag is repeated, the lists are concatenated. */
-export interface ListOption extends OptionBase {
+interface ListOption extends OptionBase {
   readonly kind: 'list';
   /** If true, each occurrence of the flag is a single entry that is not split at commas. */
   readonly keepsCommas?: boolean;
@@ -61,7 +61,7 @@ export type OptionValues<T extends OptionTable> = {
   readonly [K in keyof T]: T[K] extends { default: unknown } ? ValueOf<T[K]> : ValueOf<T[K]> | undefined;
 };
 
-export interface ParseInput {
+interface ParseInput {
   readonly argv: readonly string[];
   /**
    * The environment variables. For example, the option `data-dir` is read from `${envPrefix}DATA_DIR`. A flag overrides

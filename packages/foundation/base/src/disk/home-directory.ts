@@ -1,15 +1,10 @@
 /** Finds the current user's home directory, with a fallback for users who have none. */
 import { homedir } from 'node:os';
-import { errorCodeOf } from '../errors.ts';
+import { tolerate } from '../errors.ts';
 
 /** Returns the user's home directory, or `/` for a user who has none. */
 export function homeDirectory(): string {
-  try {
-    return homedir() || '/';
-  } catch (error) {
-    // `homedir()` throws ERR_SYSTEM_ERROR if $HOME is unset and the UID has no passwd entry, as under
-    // `docker run --user 1234`.
-    if (errorCodeOf(error) !== 'ERR_SYSTEM_ERROR') throw error;
-    return '/';
-  }
+  // `homedir()` throws ERR_SYSTEM_ERROR if $HOME is unset and the UID has no passwd entry, as under
+  // `docker run --user 1234`.
+  return tolerate(['ERR_SYSTEM_ERROR'], homedir) || '/';
 }

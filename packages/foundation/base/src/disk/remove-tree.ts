@@ -10,7 +10,7 @@
 import { constants, existsSync, readFileSync, rmdirSync } from 'node:fs';
 import { lstat, open, readdir, realpath, rm, rmdir, unlink } from 'node:fs/promises';
 import { basename, dirname, join, sep } from 'node:path';
-import { OperatingError, errorCodeOf, errorMessageOf } from '../errors.ts';
+import { OperatingError, errorCodeOf, errorMessageOf, tolerate } from '../errors.ts';
 
 /** The number of files that are unlinked concurrently. */
 const batchSize = 64;
@@ -57,11 +57,7 @@ export async function removeOwnTree(path: string, { maxDepth = 2048 } = {}): Pro
 
 /** Removes a directory, unless it has entries, is a mount point or does not exist. */
 export function removeIfEmpty(directory: string): void {
-  try {
-    rmdirSync(directory);
-  } catch (error) {
-    if (!['ENOENT', 'ENOTEMPTY', 'EBUSY', 'ENOTDIR'].includes(errorCodeOf(error) ?? '')) throw error;
-  }
+  tolerate(['ENOENT', 'ENOTEMPTY', 'EBUSY', 'ENOTDIR'], () => rmdirSync(directory));
 }
 
 /** Like the other steps of the walk, this returns the mount points that it has kept. */

@@ -17,7 +17,7 @@ export interface DescribedComponent {
 }
 
 /** Renders a page for the value of the request's `Accept` header. */
-export type DebugPage = (accept: string | undefined) => PlainResponse;
+type DebugPage = (accept: string | undefined) => PlainResponse;
 
 interface Content {
   readonly fields: object;

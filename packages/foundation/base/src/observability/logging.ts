@@ -15,7 +15,7 @@ function wrap(sink: import('pino').Logger): Logger {
   };
 }
 
-export interface LoggerOptions {
+interface LoggerOptions {
   /** The value of the `component` field in every log entry. */
   readonly component: string;
   readonly level: LogLevel;

@@ -5,7 +5,7 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
-import { errorCodeOf } from '../errors.ts';
+import { tolerate } from '../errors.ts';
 
 const bundles = [
   '/etc/ssl/certs/ca-certificates.crt',
@@ -35,10 +35,5 @@ function certificatesIn(path: string): readonly string[] {
 }
 
 function ifReadable(read: () => readonly string[]): readonly string[] {
-  try {
-    return read();
-  } catch (error) {
-    if (['ENOENT', 'EACCES', 'EISDIR', 'ENOTDIR'].includes(errorCodeOf(error) ?? '')) return [];
-    throw error;
-  }
+  return tolerate(['ENOENT', 'EACCES', 'EISDIR', 'ENOTDIR'], read) ?? [];
 }

@@ -240,7 +240,7 @@ interface MessageClass<In, Out> {
 }
 
 /** Creates a codec from a generated protobufjs message class. */
-export function messageCodec<In, Out>(type: MessageClass<In, Out>): Codec<In, Out> {
+function messageCodec<In, Out>(type: MessageClass<In, Out>): Codec<In, Out> {
   return {
     encode: (message) => type.encode(message).finish(),
     decode: (bytes) => type.decode(bytes),

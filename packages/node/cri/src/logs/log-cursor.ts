@@ -8,7 +8,7 @@
  */
 import { closeSync, fstatSync, openSync, read, statSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { errorCodeOf } from '@flotilla/base';
+import { tolerate } from '@flotilla/base';
 import { closedLogFiles, defaultLogLimits } from './log-files.ts';
 
 /**
@@ -153,13 +153,10 @@ function inodeAt(path: string): bigint | undefined {
 }
 
 function openIfThere(path: string): OpenFile | undefined {
-  try {
+  return tolerate(['ENOENT'], () => {
     const fd = openSync(path, 'r');
     return { fd, inode: fstatSync(fd, { bigint: true }).ino, position: 0, rest: Buffer.alloc(0) };
-  } catch (error) {
-    if (errorCodeOf(error) === 'ENOENT') return undefined;
-    throw error;
-  }
+  });
 }
 
 function closeAll(files: readonly (OpenFile | undefined)[]): void {

@@ -17,7 +17,7 @@ import type { Answer } from 'dns-packet';
 import { type Place, addressFromDashes, addressFromReverse, endpointsAt, listEndpointPlaces } from './places.ts';
 import type { ClusterRecords } from './records.ts';
 
-export interface NameQuestion {
+interface NameQuestion {
   readonly name: string;
   /** The requested record type, e.g. `A`. */
   readonly type: string;

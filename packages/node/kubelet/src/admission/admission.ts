@@ -4,18 +4,18 @@
  * controller replaces it.
  */
 import {
+  type FitCheck,
+  type Node,
+  type Pod,
+  type ResourceList,
+  fitRejection,
   isFinished,
   nodes,
   podResources,
   requiredNodeMatcher,
-  fitRejection,
   tolerates,
-  type Node,
-  type Pod,
-  type ResourceList,
-  type FitCheck,
 } from '@flotilla/api';
-import { isNotFound, type ApiClient } from '@flotilla/api-client';
+import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { nodeOperatingSystem } from '@flotilla/linux';
 import type { Capacity } from '../node/allocatable.ts';
 import type { NodeDescription } from '../node/node-description.ts';
@@ -133,12 +133,7 @@ async function placementRejectionOf(pod: Pod, sources: NodeSources): Promise<Pod
 }
 
 async function readNode({ client, nodeName: name, signal }: NodeSources): Promise<Node | undefined> {
-  try {
-    return await client.resource(nodes).get({ name }, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-    return undefined;
-  }
+  return await unlessNotFound(client.resource(nodes).get({ name }, { signal }));
 }
 
 /**

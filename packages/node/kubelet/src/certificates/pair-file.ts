@@ -4,7 +4,7 @@
  */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { errorCodeOf, writeFileAtomically } from '@flotilla/base';
+import { tolerate, writeFileAtomically } from '@flotilla/base';
 import type { KeyPair } from '@flotilla/base/certificate';
 
 export function writePair(file: string, { certificate, key }: KeyPair): void {
@@ -19,11 +19,8 @@ export function writePair(file: string, { certificate, key }: KeyPair): void {
  * whole file, because PEM parsers pick the block that they need.
  */
 export function readPair(file: string): KeyPair | undefined {
-  try {
+  return tolerate(['ENOENT'], () => {
     const text = readFileSync(file, 'utf8');
     return { certificate: text, key: text };
-  } catch (error) {
-    if (errorCodeOf(error) === 'ENOENT') return undefined;
-    throw error;
-  }
+  });
 }

@@ -7,7 +7,7 @@
  */
 import { mkdirSync, rmdirSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { OperatingError, errorCodeOf } from '@flotilla/base';
+import { OperatingError, tolerate } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import { giveToGroup } from '../volume/ownership.ts';
@@ -139,14 +139,7 @@ async function applyGroup(call: VolumeCall, { fileOwners }: MounterOptions['runt
  * still mounted or contains files.
  */
 function removeMountPoint(path: string, parents: number): void {
-  const remove = (directory: string, tolerated: readonly string[]): void => {
-    try {
-      rmdirSync(directory);
-    } catch (error) {
-      if (!tolerated.includes(errorCodeOf(error) ?? '')) throw error;
-    }
-  };
-  remove(path, ['ENOENT']);
+  tolerate(['ENOENT'], () => rmdirSync(path));
   for (let left = parents, parent = dirname(path); left > 0; left--, parent = dirname(parent))
-    remove(parent, ['ENOENT', 'ENOTEMPTY']);
+    tolerate(['ENOENT', 'ENOTEMPTY'], () => rmdirSync(parent));
 }

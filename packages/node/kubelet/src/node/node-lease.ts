@@ -5,7 +5,7 @@
  * of CPU time.
  */
 import { type Lease, type Node, leases, microTimestamp, starvationAnnotation } from '@flotilla/api';
-import { isAlreadyExists, isConflict, isNotFound, type ApiClient } from '@flotilla/api-client';
+import { type ApiClient, isConflict, unlessAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import {
   type BackupRenewal,
   type GrpcAccess,
@@ -124,23 +124,16 @@ async function renew(options: NodeLeaseOptions, { held, processor, signal }: Ren
   const known = held ?? (await read(options, signal));
   const lease = renewed(options, known, processor);
   if (known) return resource.update(lease, { signal });
-  try {
-    return await resource.create(lease, { signal });
-  } catch (error) {
-    // AlreadyExists means that an earlier attempt created the Lease but its response was lost, so update the Lease
-    // instead.
-    if (!isAlreadyExists(error)) throw error;
-    return resource.update(renewed(options, await read(options, signal), processor), { signal });
-  }
+  // AlreadyExists means that an earlier attempt created the Lease but its response was lost, so update the Lease
+  // instead.
+  const created = await unlessAlreadyExists(resource.create(lease, { signal }));
+  return created ?? resource.update(renewed(options, await read(options, signal), processor), { signal });
 }
 
 async function read({ client, nodeName }: NodeLeaseOptions, signal: AbortSignal): Promise<Lease | undefined> {
-  try {
-    return await client.resource(leases).get({ namespace: nodeLeaseNamespace, name: nodeName }, { signal });
-  } catch (error) {
-    if (isNotFound(error)) return undefined;
-    throw error;
-  }
+  return await unlessNotFound(
+    client.resource(leases).get({ namespace: nodeLeaseNamespace, name: nodeName }, { signal }),
+  );
 }
 
 function renewed(options: NodeLeaseOptions, known: Lease | undefined, processor: ProcessorReport | undefined): Lease {

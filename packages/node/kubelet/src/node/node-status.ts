@@ -14,7 +14,13 @@ import {
   type NodeStatus,
   declaredFeatures,
 } from '@flotilla/api';
-import { createInformer, isAlreadyExists, isNotFound, type ApiClient, type Informer } from '@flotilla/api-client';
+import {
+  type ApiClient,
+  type Informer,
+  createInformer,
+  unlessAlreadyExists,
+  unlessNotFound,
+} from '@flotilla/api-client';
 import {
   type Clock,
   type Logger,
@@ -221,17 +227,10 @@ async function create(options: NodeStatusOptions, signal: AbortSignal): Promise<
     metadata: { name, labels },
     spec: podCidrs[0] === undefined ? {} : { podCIDR: podCidrs[0], podCIDRs: podCidrs },
   };
-  try {
-    return await resource.get({ name }, { signal });
-  } catch (error) {
-    if (!isNotFound(error)) throw error;
-  }
-  try {
-    return await resource.create(node, { signal });
-  } catch (error) {
-    if (!isAlreadyExists(error)) throw error;
-    return resource.get({ name }, { signal });
-  }
+  const present = await unlessNotFound(resource.get({ name }, { signal }));
+  return (
+    present ?? (await unlessAlreadyExists(resource.create(node, { signal }))) ?? resource.get({ name }, { signal })
+  );
 }
 
 function fixedStatusOf({ node, devices, kubeletPort }: NodeStatusOptions): NodeStatus {

@@ -5,7 +5,7 @@
 import { chmodSync, closeSync, fstatSync, mkdirSync, openSync, readSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Container, Pod } from '@flotilla/api';
-import { errorCodeOf } from '@flotilla/base';
+import { tolerate } from '@flotilla/base';
 import { type Mount, parseEntry } from '@flotilla/cri';
 import { withheldErrorMessage } from './secret-references.ts';
 import { findContainer } from './pod-spec.ts';
@@ -74,14 +74,9 @@ function endOfLog(path: string): string {
 }
 
 function endOf(path: string, maxBytes: number): Buffer {
-  let fd: number;
-  try {
-    fd = openSync(path, 'r');
-  } catch (error) {
-    // EACCES is possible because the container can remove all permissions from its termination log.
-    if (['ENOENT', 'EACCES'].includes(errorCodeOf(error) ?? '')) return Buffer.alloc(0);
-    throw error;
-  }
+  // EACCES is possible because the container can remove all permissions from its termination log.
+  const fd = tolerate(['ENOENT', 'EACCES'], () => openSync(path, 'r'));
+  if (fd === undefined) return Buffer.alloc(0);
   try {
     const { size } = fstatSync(fd);
     const bytes = Buffer.alloc(Math.min(size, maxBytes));

@@ -3,7 +3,7 @@
  * deleted, and deletes it when the static pod is removed.
  */
 import { pods, type Node, type Pod } from '@flotilla/api';
-import { isAlreadyExists, isNotFound, type ApiClient } from '@flotilla/api-client';
+import { type ApiClient, unlessAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import { type Clock, type Logger, type NextRound, Wakeup, repeat } from '@flotilla/base';
 import { staticUidOf } from '../pod/pod-source.ts';
 import { buildMirrorPod } from './static-pods.ts';
@@ -39,9 +39,7 @@ export function createMirrorPods(options: MirrorPodsOptions): MirrorPods {
   const remove = async ({ metadata }: Pod, signal: AbortSignal): Promise<void> => {
     const { namespace = '', name, uid = '' } = metadata;
     const request = { gracePeriodSeconds: 0, preconditions: { uid } };
-    await resource.delete({ namespace, name }, request, { signal }).catch((error: unknown) => {
-      if (!isNotFound(error)) throw error;
-    });
+    await unlessNotFound(resource.delete({ namespace, name }, request, { signal }));
   };
 
   const converge = async (staticPods: readonly Pod[], nodeUid: string, signal: AbortSignal): Promise<void> => {
@@ -52,11 +50,9 @@ export function createMirrorPods(options: MirrorPodsOptions): MirrorPods {
       else await remove(mirror, signal);
     }
     for (const pod of wanted.values()) {
-      await resource.create(buildMirrorPod(pod, nodeUid), { signal }).catch((error: unknown) => {
-        // AlreadyExists is harmless: either the previous mirror pod is still being deleted, or the informer has not
-        // seen the new one yet.
-        if (!isAlreadyExists(error)) throw error;
-      });
+      // AlreadyExists is harmless: either the previous mirror pod is still being deleted, or the informer has not
+      // seen the new one yet.
+      await unlessAlreadyExists(resource.create(buildMirrorPod(pod, nodeUid), { signal }));
     }
   };
 

@@ -4,7 +4,7 @@
  */
 
 /** One sample of a cumulative CPU time counter. */
-export interface CpuReading {
+interface CpuReading {
   readonly atMs: number;
   readonly totalNs: bigint;
 }

@@ -25,7 +25,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type Pacer, createPacer, errorCodeOf, systemClock } from '@flotilla/base';
+import { type Pacer, createPacer, systemClock, tolerate } from '@flotilla/base';
 import { removeTree } from '@flotilla/linux';
 import type { VolumeFiles } from './projection.ts';
 
@@ -119,12 +119,7 @@ async function hasFiles(directory: string, files: VolumeFiles, pace: Pacer): Pro
  * cannot read a token whose owner it has changed to the pod's user.
  */
 function hasContent(file: string, bytes: Uint8Array): boolean {
-  try {
-    return lstatSync(file).size === bytes.length && readFileSync(file).equals(bytes);
-  } catch (error) {
-    if (errorCodeOf(error) === 'EACCES') return false;
-    throw error;
-  }
+  return tolerate(['EACCES'], () => lstatSync(file).size === bytes.length && readFileSync(file).equals(bytes)) ?? false;
 }
 
 async function plainFilesIn(root: string, pace: Pacer): Promise<ReadonlySet<string>> {

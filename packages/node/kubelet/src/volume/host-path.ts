@@ -19,7 +19,7 @@ import {
 import { dirname, join, resolve } from 'node:path';
 import type { HostPathVolumeSource, Pod } from '@flotilla/api';
 import type { EventDraft } from '@flotilla/api-client';
-import { OperatingError, errorCodeOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf, tolerate } from '@flotilla/base';
 import { isBelow, readJson, userName } from '@flotilla/linux';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { type NodeDirectories, isDraDriver, locateDriverPath, locateHostPath } from './node-directories.ts';
@@ -184,12 +184,9 @@ function hasFiles(path: string): boolean {
 }
 
 function listEntries(directory: string): readonly Dirent[] | undefined {
-  try {
-    return readdirSync(directory, { withFileTypes: true }).filter(({ name }) => name !== 'lost+found');
-  } catch (error) {
-    if (errorCodeOf(error) === 'EACCES') return undefined;
-    throw error;
-  }
+  return tolerate(['EACCES'], () =>
+    readdirSync(directory, { withFileTypes: true }).filter(({ name }) => name !== 'lost+found'),
+  );
 }
 
 /**

@@ -7,7 +7,7 @@
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Clock, errorCodeOf, isRecord } from '@flotilla/base';
+import { type Clock, errorCodeOf, isRecord, tolerate } from '@flotilla/base';
 import { listTrash } from '@flotilla/linux';
 
 /** Maps the directories in the trash to their ages in milliseconds. */
@@ -43,10 +43,6 @@ export function trackTrashAges(root: string, clock: Clock): () => TrashAges {
 }
 
 function saveAges(root: string, ages: TrashAges): void {
-  try {
-    writeFileSync(agesFile(root), JSON.stringify(Object.fromEntries(ages)));
-  } catch (error) {
-    // A full disk must not stop the purge.
-    if (!['ENOSPC', 'EDQUOT'].includes(errorCodeOf(error) ?? '')) throw error;
-  }
+  // A full disk must not stop the purge.
+  tolerate(['ENOSPC', 'EDQUOT'], () => writeFileSync(agesFile(root), JSON.stringify(Object.fromEntries(ages))));
 }

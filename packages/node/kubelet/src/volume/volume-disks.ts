@@ -4,7 +4,7 @@
  */
 import { existsSync, readdirSync, realpathSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { errorCodeOf } from '@flotilla/base';
+import { tolerate } from '@flotilla/base';
 import { machineMounts } from '@flotilla/linux';
 import { markName } from './suspensions.ts';
 
@@ -27,12 +27,8 @@ export function surveyDisks(root: string): ReadonlySet<string> {
 }
 
 function writeMark(path: string): void {
-  try {
-    writeFileSync(path, '', { flush: true });
-  } catch (error) {
-    // The volume is still usable, and the next survey tries again.
-    if (!['ENOSPC', 'EROFS'].includes(errorCodeOf(error) ?? '')) throw error;
-  }
+  // The volume is still usable, and the next survey tries again.
+  tolerate(['ENOSPC', 'EROFS'], () => writeFileSync(path, '', { flush: true }));
 }
 
 /** Returns the problem and its remedies if a volume's directory lacks its disk. */

@@ -13,7 +13,7 @@
  */
 import { existsSync, linkSync, mkdirSync, readFileSync, readlinkSync, realpathSync, renameSync, rmSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
-import { OperatingError, errorCodeOf, writeFileAtomically } from '@flotilla/base';
+import { OperatingError, tolerate, writeFileAtomically } from '@flotilla/base';
 import { findContainingMount, isBelow, parseMounts } from '../machine-mounts.ts';
 import { isPrivilegedRoot } from '../user-namespace.ts';
 import { runOwnersAction } from './owners.ts';
@@ -179,16 +179,15 @@ export function isMountedWithoutKeptIds(directory: string, cluster: ProcessIdent
   const namespace = readlinkSync(`/proc/${cluster.pid}/ns/user`);
   const hasUid = new RegExp(`^Uid:.*\\t${uid === undefined ? '\\d+' : toVisibleUid(cluster, uid)}$`, 'm');
   return allPids().some((pid) => {
-    try {
-      return (
-        readlinkSync(`/proc/${pid}/ns/user`) === namespace &&
-        hasUid.test(readFileSync(`/proc/${pid}/status`, 'utf8')) &&
-        parseMounts(readFileSync(`/proc/${pid}/mountinfo`, 'utf8')).some((one) => isBelow(one.root, root))
-      );
-    } catch (error) {
-      // The process has exited, or belongs to another user.
-      if (['ENOENT', 'ESRCH', 'EINVAL', 'EACCES', 'EPERM'].includes(errorCodeOf(error) ?? '')) return false;
-      throw error;
-    }
+    // The process has exited, or belongs to another user.
+    return (
+      tolerate(
+        ['ENOENT', 'ESRCH', 'EINVAL', 'EACCES', 'EPERM'],
+        () =>
+          readlinkSync(`/proc/${pid}/ns/user`) === namespace &&
+          hasUid.test(readFileSync(`/proc/${pid}/status`, 'utf8')) &&
+          parseMounts(readFileSync(`/proc/${pid}/mountinfo`, 'utf8')).some((one) => isBelow(one.root, root)),
+      ) ?? false
+    );
   });
 }

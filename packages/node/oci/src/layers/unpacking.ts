@@ -7,7 +7,15 @@ import { createHash, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createReadStream, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type Clock, behindPromises, countSpentBytes, errorCodeOf, errorMessageOf, poll } from '@flotilla/base';
+import {
+  type Clock,
+  behindPromises,
+  countSpentBytes,
+  errorCodeOf,
+  errorMessageOf,
+  poll,
+  tolerate,
+} from '@flotilla/base';
 import { runProgram, spawn } from '@flotilla/base/child-process';
 import {
   type KeptId,
@@ -150,12 +158,8 @@ async function discardIfDamaged(path: string, users: UserNamespace): Promise<voi
   if (!existsSync(path)) return;
   const expected = summaryOf(path)?.fingerprint;
   if (expected !== undefined && expected === (await surveyOf(path, users)).fingerprint) return;
-  try {
-    renameSync(path, `${path}-damaged-${randomUUID()}`);
-  } catch (error) {
-    // ENOENT means that another process has already moved the damaged layer.
-    if (errorCodeOf(error) !== 'ENOENT') throw error;
-  }
+  // ENOENT means that another process has already moved the damaged layer.
+  tolerate(['ENOENT'], () => renameSync(path, `${path}-damaged-${randomUUID()}`));
 }
 
 /**

@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import { type IncomingMessage, type ServerResponse, createServer } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import { pipeline } from 'node:stream/promises';
-import { type Clock, errorCodeOf, limitConnections, errorMessageOf } from '@flotilla/base';
+import { type Clock, errorCodeOf, limitConnections, errorMessageOf, tolerateAsync } from '@flotilla/base';
 import { peerUid } from '@flotilla/linux';
 import { isLocalhost } from '../registry/settings.ts';
 import { NoSpaceError } from '../store/free-space.ts';
@@ -59,9 +59,7 @@ export async function startRegistryServer({ directory, port, clock }: RegistrySe
     const bound = (ipv4.address() as AddressInfo).port;
     // Listen on `::1` too. Otherwise another user could listen there and impersonate `localhost` for clients that try
     // IPv6 first.
-    await once(ipv6.listen(bound, '::1'), 'listening').catch((error: unknown) => {
-      if (!['EADDRNOTAVAIL', 'EAFNOSUPPORT'].includes(errorCodeOf(error) ?? '')) throw error;
-    });
+    await tolerateAsync(['EADDRNOTAVAIL', 'EAFNOSUPPORT'], () => once(ipv6.listen(bound, '::1'), 'listening'));
     return { port: bound, close };
   } catch (error) {
     await close();

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { utimesSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
-import { countSpentBytes, errorCodeOf } from '@flotilla/base';
+import { countSpentBytes, tolerateAsync } from '@flotilla/base';
 import { commitDraft } from './drafts.ts';
 
 /** The mark, in seconds since the epoch: 2000-01-01, which every file system can store. */
@@ -20,13 +20,8 @@ export async function commitBlob(draft: string, path: string): Promise<void> {
 
 /** Returns the size of the file at `path`, or undefined if it is missing or does not have the digest. */
 export async function verifiedSizeOf(path: string, digest: string): Promise<number | undefined> {
-  let file: FileHandle;
-  try {
-    file = await open(path, 'r');
-  } catch (error) {
-    if (errorCodeOf(error) === 'ENOENT') return undefined;
-    throw error;
-  }
+  const file = await tolerateAsync(['ENOENT'], () => open(path, 'r'));
+  if (!file) return undefined;
   try {
     const { size, mtimeMs } = await file.stat();
     if (mtimeMs === verifiedSeconds * 1000) return size;
@@ -40,12 +35,8 @@ export async function verifiedSizeOf(path: string, digest: string): Promise<numb
 }
 
 async function mark(file: FileHandle): Promise<void> {
-  try {
-    await file.utimes(verifiedSeconds, verifiedSeconds);
-  } catch (error) {
-    // A store that this process may only read is still usable. Its blobs are hashed each time.
-    if (!['EROFS', 'EPERM', 'EACCES'].includes(errorCodeOf(error) ?? '')) throw error;
-  }
+  // A store that this process may only read is still usable. Its blobs are hashed each time.
+  await tolerateAsync(['EROFS', 'EPERM', 'EACCES'], () => file.utimes(verifiedSeconds, verifiedSeconds));
 }
 
 export async function digestOfStream(chunks: AsyncIterable<Buffer>): Promise<string> {

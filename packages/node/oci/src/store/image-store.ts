@@ -16,7 +16,7 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { OperatingError, errorCodeOf, isRecord } from '@flotilla/base';
+import { OperatingError, isRecord, tolerate } from '@flotilla/base';
 import { type ProcessIdentity, isRunning, readJson, removeTree, writeJson } from '@flotilla/linux';
 import { commitBlob, verifiedSizeOf } from './blobs.ts';
 import { isLivingDraft, writeDurably } from './drafts.ts';
@@ -321,13 +321,11 @@ function isAlive(holder: Holder): boolean {
 }
 
 function moveInto(target: string, source: string): void {
-  try {
+  // These errors mean that another process has already removed the source, or has just recreated the target.
+  tolerate(['ENOENT', 'ENOTEMPTY', 'EEXIST'], () => {
     mkdirSync(join(target, '..'), { recursive: true });
     renameSync(source, target);
-  } catch (error) {
-    // These errors mean that another process has already removed the source, or has just recreated the target.
-    if (!['ENOENT', 'ENOTEMPTY', 'EEXIST'].includes(errorCodeOf(error) ?? '')) throw error;
-  }
+  });
 }
 
 function readIfThere(path: string): Buffer | undefined {

@@ -37,7 +37,7 @@ export interface FurtherAddresses {
   readonly nodePorts: readonly string[];
 }
 
-export interface ServiceTableInput extends HostAddresses {
+interface ServiceTableInput extends HostAddresses {
   readonly services: readonly Service[];
   readonly slices: readonly EndpointSlice[];
   /** The pods whose host ports are served. */

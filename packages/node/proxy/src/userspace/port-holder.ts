@@ -6,7 +6,7 @@ import { errorCodeOf, errorMessageOf, type Clock, type Timer } from '@flotilla/b
 import type { Denial } from '../table/dataplane.ts';
 import { type PortGuard, guardPort, watchGuard } from './port-guard.ts';
 
-export interface PortHolderOptions {
+interface PortHolderOptions {
   readonly clock: Clock;
   /** A string that identifies the protocol, address and port, such as `tcp/127.0.0.1:80`. */
   readonly portName: string;
@@ -18,7 +18,7 @@ export interface PortHolderOptions {
   taken?(): void;
 }
 
-export interface PortHolder {
+interface PortHolder {
   /** Resolves when the port is bound. */
   readonly bound: Promise<void>;
   /** Stops retrying. Resolves once no attempt is in flight; the caller then closes whatever it bound. */

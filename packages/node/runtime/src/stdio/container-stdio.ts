@@ -10,7 +10,7 @@
 import { closeSync, existsSync, mkdirSync, openSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import type { Writable } from 'node:stream';
-import { OperatingError, errorCodeOf } from '@flotilla/base';
+import { OperatingError, tolerate } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { LogLimits } from '@flotilla/cri';
 import { findTool } from '@flotilla/linux';
@@ -92,12 +92,10 @@ export class ContainerStdio {
     for (const stream of this.#streams) {
       const path = this.#fifoOf(stream) ?? `/proc/${waiterPid}/fd/${waiterDescriptors[stream]}`;
       if (stream === 'stdin' && existsSync(this.#stdinClosedPath)) continue;
-      try {
-        this.#held.set(stream, stream === 'stdin' ? openWriter(path) : openReader(path));
-      } catch (error) {
-        // These errors are ignored because they mean that the container has just exited.
-        if (!['ENOENT', 'ESRCH', 'EACCES', 'ENXIO'].includes(errorCodeOf(error) ?? '')) throw error;
-      }
+      // These errors are ignored because they mean that the container has just exited.
+      tolerate(['ENOENT', 'ESRCH', 'EACCES', 'ENXIO'], () =>
+        this.#held.set(stream, stream === 'stdin' ? openWriter(path) : openReader(path)),
+      );
     }
     this.#openLog();
   }

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { OperatingError, errorCodeOf, retry } from '@flotilla/base';
+import { OperatingError, errorCodeOf, retry, tolerate } from '@flotilla/base';
 import { type Restic, describeLockHolder } from './restic.ts';
 
 export interface ResticLock {
@@ -43,12 +43,7 @@ export function planUnlock(locks: readonly ResticLock[], observer: Observer): re
 }
 
 function programName(pid: number): string | undefined {
-  try {
-    return readFileSync(`/proc/${pid}/comm`, 'utf8').trim();
-  } catch (error) {
-    if (errorCodeOf(error) === 'ENOENT' || errorCodeOf(error) === 'ESRCH') return undefined;
-    throw error;
-  }
+  return tolerate(['ENOENT', 'ESRCH'], () => readFileSync(`/proc/${pid}/comm`, 'utf8').trim());
 }
 
 /**

@@ -3,7 +3,7 @@
  * measured by the bytes that it reads and writes, on pipes, files and sockets alike.
  */
 import { readFileSync } from 'node:fs';
-import { errorCodeOf } from '@flotilla/base';
+import { tolerate } from '@flotilla/base';
 
 /** More than an idle restic transfers to renew its lock. */
 const minProgressBytes = 64 * 1024;
@@ -17,13 +17,10 @@ export interface StallWatch {
 
 /** Returns 0 if the process has ended, or if the kernel does not count its I/O. */
 function countTransferredBytes(pid: number): number {
-  try {
-    const [, read, written] = /rchar: (\d+)\nwchar: (\d+)/.exec(readFileSync(`/proc/${pid}/io`, 'utf8')) ?? [];
-    return Number(read) + Number(written);
-  } catch (error) {
-    if (['ENOENT', 'ESRCH', 'EACCES'].includes(errorCodeOf(error) ?? '')) return 0;
-    throw error;
-  }
+  const counters = tolerate(['ENOENT', 'ESRCH', 'EACCES'], () => readFileSync(`/proc/${pid}/io`, 'utf8'));
+  if (counters === undefined) return 0;
+  const [, read, written] = /rchar: (\d+)\nwchar: (\d+)/.exec(counters) ?? [];
+  return Number(read) + Number(written);
 }
 
 export function watchForStall(

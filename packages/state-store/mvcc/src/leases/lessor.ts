@@ -21,7 +21,7 @@ import { StateMachine } from '../state-machine.ts';
 import type { Store } from '../store.ts';
 import { DueQueue } from './due-queue.ts';
 
-export interface LessorOptions {
+interface LessorOptions {
   readonly clock: Clock;
   /** Called for each lease that is granted, on every member. */
   readonly onGranted?: ((lease: Lease) => void) | undefined;

@@ -11,7 +11,14 @@
 import { type Dirent, existsSync, mkdirSync, readFileSync, readdirSync, renameSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
-import { errorCodeOf, removeOwnTree, syncDirectory, writeFileAtomically, writeFileDurably } from '@flotilla/base';
+import {
+  removeOwnTree,
+  syncDirectory,
+  tolerate,
+  tolerateAsync,
+  writeFileAtomically,
+  writeFileDurably,
+} from '@flotilla/base';
 import { copyAtRest } from './generation-copy.ts';
 import { rejectIfLocked } from './database/level-database.ts';
 import type { MemoryDatabases } from './database/memory-database.ts';
@@ -52,12 +59,7 @@ export function openStateDirectory(path: string, { syncs = true }: SyncOptions =
   return {
     path,
     async readCurrent() {
-      try {
-        return readFileSync(currentPath);
-      } catch (error) {
-        if (errorCodeOf(error) === 'ENOENT') return undefined;
-        throw error;
-      }
+      return tolerate(['ENOENT'], () => readFileSync(currentPath));
     },
     async writeCurrent(record) {
       mkdirSync(path, { recursive: true });
@@ -90,12 +92,7 @@ function generationsIn(path: string): readonly string[] {
 }
 
 function namesIn(path: string): readonly string[] {
-  try {
-    return readdirSync(path);
-  } catch (error) {
-    if (errorCodeOf(error) === 'ENOENT') return [];
-    throw error;
-  }
+  return tolerate(['ENOENT'], () => readdirSync(path)) ?? [];
 }
 
 function unusedPath(stem: string): string {
@@ -138,20 +135,10 @@ export function createMemoryStateDirectory(path: string, { batches, copy, sizeOf
 
 /** Lists a directory recursively. Returns an empty list if the directory has been deleted along with its database. */
 async function entriesIn(directory: string): Promise<readonly Dirent[]> {
-  try {
-    return await readdir(directory, { recursive: true, withFileTypes: true });
-  } catch (error) {
-    if (errorCodeOf(error) === 'ENOENT') return [];
-    throw error;
-  }
+  return (await tolerateAsync(['ENOENT'], () => readdir(directory, { recursive: true, withFileTypes: true }))) ?? [];
 }
 
 /** Returns the size of a file in bytes, or 0 if the file was deleted during the measurement. */
 async function sizeOfFile(path: string): Promise<number> {
-  try {
-    return (await stat(path)).size;
-  } catch (error) {
-    if (errorCodeOf(error) === 'ENOENT') return 0;
-    throw error;
-  }
+  return (await tolerateAsync(['ENOENT'], () => stat(path)))?.size ?? 0;
 }

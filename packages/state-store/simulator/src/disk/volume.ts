@@ -69,10 +69,6 @@ export class Volume {
     return this.#nameChanges.length;
   }
 
-  get hasUnsyncedBytes(): boolean {
-    return [...this.files.values()].some(({ pending }) => pending.length > 0);
-  }
-
   /** Simulates a power loss: decides at random which unsynced data survives, and makes that data durable. */
   losePower(chance: Chance, marks: Marks): void {
     this.namesSynced(chance.below(this.#nameChanges.length + 1));

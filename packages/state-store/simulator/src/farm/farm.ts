@@ -7,7 +7,7 @@ import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
 import type { Operator, RunReport } from '../plan/run-report.ts';
 
-export interface FarmOptions {
+interface FarmOptions {
   readonly seeds: readonly number[];
   /** Default: careful. */
   readonly operator?: Operator;

@@ -22,7 +22,7 @@ const probe = fileURLToPath(new URL('probe.js', import.meta.url));
  */
 const semiSpaceMb = 32;
 
-export interface Catch {
+interface Catch {
   readonly seed: number;
   readonly violation: string;
 }

@@ -10,13 +10,13 @@
 import type { Drive } from '../disk/drive.ts';
 import type { Plan } from '../plan/plan.ts';
 
-export interface HealingBounds {
+interface HealingBounds {
   readonly servesWithinMs: number;
   /** A lagging member must apply a new entry within this many milliseconds. */
   readonly stepsWithinMs: number;
 }
 
-export interface HealedDrives {
+interface HealedDrives {
   readonly drives: readonly Pick<Drive, 'busyUntilMs' | 'longestSyncMs'>[];
   /** The simulated time at which all faults were healed. */
   readonly nowMs: number;
@@ -67,7 +67,7 @@ export function healingBounds(
 }
 
 /** The facts about a member that `CatchingUp` needs in order to track its progress. */
-export interface Walker {
+interface Walker {
   readonly name: string;
   /** The index of the member's last applied entry, or -1 while the member is not running. */
   readonly appliedIndex: number;

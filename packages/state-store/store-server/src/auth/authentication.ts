@@ -19,7 +19,7 @@ export interface Tokens {
   issue(session: { readonly user: string; readonly authRevision: number }): Promise<string>;
 }
 
-export interface AuthenticationOptions {
+interface AuthenticationOptions {
   readonly machine: Pick<StateMachine, 'store'>;
   readonly tokens: Tokens;
   readonly passwords: Pick<Passwords, 'hash' | 'fits' | 'close'>;

@@ -36,7 +36,7 @@ import {
   witnessPath,
 } from './witness.ts';
 
-export interface DataDirectoryOptions<State> extends LogPlace {
+interface DataDirectoryOptions<State> extends LogPlace {
   readonly identity: MemberIdentity;
   readonly clock: Clock;
   readonly logger: Logger;

@@ -62,7 +62,7 @@ export interface DurableLogOptions {
 }
 
 /** The content of one write to the log. Its fields become durable in the order in which they are declared. */
-export interface LogBatch {
+interface LogBatch {
   readonly hardState?: HardState | undefined;
   readonly entries?: readonly Entry[];
   /**

@@ -8,7 +8,7 @@
  */
 import { closeSync, constants, mkdirSync, openSync, readFile, readdirSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { errorCodeOf, removeOwnTree } from '@flotilla/base';
+import { removeOwnTree, tolerate } from '@flotilla/base';
 import { DiskLatency } from './disk-latency.ts';
 import { FileRequests } from './file-requests.ts';
 import type { FileWrite, Files, OpenFile } from './files.ts';
@@ -35,15 +35,10 @@ export function createSystemFiles(options: SystemFilesOptions = {}): Files {
       mkdirSync(path, { recursive: true, mode: 0o700 });
     },
     async list(path) {
-      try {
-        return readdirSync(path);
-      } catch (error) {
-        if (errorCodeOf(error) === 'ENOENT') return [];
-        throw error;
-      }
+      return tolerate(['ENOENT'], () => readdirSync(path)) ?? [];
     },
     async read(path) {
-      const fd = openUnlessMissing(path);
+      const fd = tolerate(['ENOENT'], () => openSync(path, 'r'));
       if (fd === undefined) return undefined;
       try {
         return await promisify(readFile)(fd);
@@ -74,15 +69,6 @@ export function createSystemFiles(options: SystemFilesOptions = {}): Files {
       }
     },
   };
-}
-
-function openUnlessMissing(path: string): number | undefined {
-  try {
-    return openSync(path, 'r');
-  } catch (error) {
-    if (errorCodeOf(error) === 'ENOENT') return undefined;
-    throw error;
-  }
 }
 
 function openFile(

@@ -9,7 +9,7 @@ import { decodeFrame, encodeValue } from './frame.ts';
 import { type Hello, peerService, readHello, removedText } from './peer-service.ts';
 import type { PeerReceiver } from './transport.ts';
 
-export interface PeerHandlersOptions {
+interface PeerHandlersOptions {
   readonly clusterId: bigint;
   readonly self: NodeId;
   readonly runId: string;

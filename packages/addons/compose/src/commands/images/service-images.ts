@@ -1,6 +1,6 @@
 /** Gets the images of all services before `up` changes any service, so that a failed pull leaves the project as it was. */
 import { namespaces, nodes } from '@flotilla/api';
-import { isAlreadyExists, isForbidden, unlessNotFound } from '@flotilla/api-client';
+import { isForbidden, unlessAlreadyExists, unlessForbidden, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, allEnded, blankControlCharacters, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { StackService } from '../../index.ts';
 import { type ProjectState, type ServiceState, readState } from '../../project/cluster/project-state.ts';
@@ -122,19 +122,12 @@ async function pull(session: Session, task: Task, { state, updated, usesStore, i
 async function readLocalRuntime({ api, isLocal, isStandIn }: Session): Promise<string | undefined> {
   if (isStandIn) return 'sandbox';
   if (!isLocal) return undefined;
-  try {
-    const [node] = (await api.resource(nodes).list({ limit: 1 })).items;
-    return node?.status?.nodeInfo?.containerRuntimeVersion?.split(':')[0];
-  } catch (error) {
-    if (isForbidden(error)) return undefined;
-    throw error;
-  }
+  const [node] = (await unlessForbidden(api.resource(nodes).list({ limit: 1 })))?.items ?? [];
+  return node?.status?.nodeInfo?.containerRuntimeVersion?.split(':')[0];
 }
 
 export async function ensureNamespace({ api, namespace: name }: Session): Promise<void> {
   const resource = api.resource(namespaces);
   if (await unlessNotFound(resource.get({ name }))) return;
-  await resource.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } }).catch((error: unknown) => {
-    if (!isAlreadyExists(error)) throw error;
-  });
+  await unlessAlreadyExists(resource.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } }));
 }

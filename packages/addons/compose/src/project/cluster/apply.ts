@@ -9,7 +9,7 @@ import {
   persistentVolumeClaims,
   secrets,
 } from '@flotilla/api';
-import { type ResourceType, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
+import { type ResourceType, unlessAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import { type Clock, OperatingError, errorCodeOf, poll, shellWord, systemClock } from '@flotilla/base';
 import { type Dependency, type StackService, type Task, stackServices } from '../../stack-service/stack-service.ts';
 import type { Project } from '../loader/project.ts';
@@ -107,9 +107,7 @@ export async function applyProject(
         `${type.kind} ${object.metadata.name} is being deleted: try again when it is gone`,
       );
     if (state === 'present') return;
-    await resource.create(object).catch((error: unknown) => {
-      if (!isAlreadyExists(error)) throw error;
-    });
+    await unlessAlreadyExists(resource.create(object));
   };
   await createIfAbsent(namespaces, { apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace } });
   await prepareSharedResources(site, translation, { createIfAbsent, warn: options.warn });

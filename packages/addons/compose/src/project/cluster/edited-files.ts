@@ -3,7 +3,7 @@
  * scripts renew a certificate with a mere `restart`.
  */
 import { type Annotation, type StringMap, configMaps, secrets } from '@flotilla/api';
-import { type ResourceType, isAlreadyExists } from '@flotilla/api-client';
+import { type ResourceType, unlessAlreadyExists } from '@flotilla/api-client';
 import { shortHash, toObjectName } from '../../stack-service/names.ts';
 import type { FileMount, StackService, Task } from '../../stack-service/stack-service.ts';
 import type { Project } from '../loader/project.ts';
@@ -52,12 +52,7 @@ export async function withEditedFiles(
       withoutContentHash(file.name) === toObjectName(source);
     if (!files.some(isOutdated)) continue;
     const type: ResourceType = section === 'secrets' ? secrets : configMaps;
-    await api
-      .resource(type)
-      .create(content)
-      .catch((error: unknown) => {
-        if (!isAlreadyExists(error)) throw error;
-      });
+    await unlessAlreadyExists(api.resource(type).create(content));
     files = files.map((file) => (isOutdated(file) ? { ...file, name: content.metadata.name } : file));
   }
   return { ...task, files };

@@ -15,14 +15,13 @@ import {
   nodes,
   replicaCreatedReason,
 } from '@flotilla/api';
-import { unlessNotFound } from '@flotilla/api-client';
+import { unlessForbidden, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import { placementFields } from '../../plan/placement.ts';
 import { type Task, stackServices } from '../../stack-service/stack-service.ts';
 import type { ProjectState, ServiceState, Site } from './project-state.ts';
 import { withInertPod } from './inert-pods.ts';
 import { listReplicasOf } from './replicas.ts';
-import { unlessForbidden } from './shared-volumes.ts';
 
 /**
  * The StackService annotation in which `pullOnNodes` records the ID of a newly pulled image, if the service's replicas

@@ -15,12 +15,12 @@ import {
   nodes,
   serviceCidrs,
 } from '@flotilla/api';
-import { isForbidden, unlessNotFound } from '@flotilla/api-client';
+import { isForbidden, unlessForbidden, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, ipFamilyOf, ipText, parseIpRange } from '@flotilla/base';
 import { shortHash, toObjectName } from '../../stack-service/names.ts';
 import { type ProjectNetwork, projectLabel } from '../translation/context.ts';
 import { type Site, readState } from './project-state.ts';
-import { ownedByNamespace, unlessForbidden } from './shared-volumes.ts';
+import { ownedByNamespace } from './shared-volumes.ts';
 
 /**
  * The label on a subnet's ServiceCIDR. Its value is the cluster-wide name of the network that the subnet belongs to.

@@ -27,7 +27,7 @@ import {
   volumeDirectoryName,
   withAnnotations,
 } from '@flotilla/api';
-import { type ApiClient, isAlreadyExists, isForbidden, unlessNotFound } from '@flotilla/api-client';
+import { type ApiClient, unlessAlreadyExists, unlessForbidden, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import { anonymousVolumeLabel, shortHash, toObjectName, volumeNameAnnotation } from '../../stack-service/names.ts';
 import { type SharedVolume, projectLabel } from '../translation/context.ts';
@@ -39,17 +39,6 @@ import { type Site, readState } from './project-state.ts';
  */
 export function ownedByNamespace({ metadata: { name, uid = '' } }: Namespace) {
   return { ownerReferences: [{ apiVersion: 'v1', kind: 'Namespace', name, uid }] };
-}
-
-/**
- * Resolves to the result of `request`, or to undefined if it fails with Forbidden, as it does for a user whose
- * permissions are limited to some namespaces.
- */
-export function unlessForbidden<T>(request: Promise<T>): Promise<T | undefined> {
-  return request.catch((error: unknown) => {
-    if (!isForbidden(error)) throw error;
-    return undefined;
-  });
 }
 
 export interface Sharing extends Site {
@@ -269,11 +258,6 @@ export async function createNamedVolume(site: Site, name: string) {
   const [existing] = (await findOtherClaims(site, name)) ?? [];
   if (existing) return { claim: existing, isNew: false };
   const claim = buildVolumeClaim(site.namespace, name);
-  try {
-    await site.api.resource(persistentVolumeClaims).create(claim);
-    return { claim, isNew: true };
-  } catch (error) {
-    if (!isAlreadyExists(error)) throw error;
-    return { claim, isNew: false };
-  }
+  const created = await unlessAlreadyExists(site.api.resource(persistentVolumeClaims).create(claim));
+  return { claim, isNew: created !== undefined };
 }

@@ -8,14 +8,14 @@ import {
   requiredField,
   notSupported,
 } from '../../field-error.ts';
-import { clientErrors } from '../../validation/webhook-client.ts';
+import { clientErrors, reviewVersionErrors } from '../../validation/webhook-client.ts';
 import type {
   CustomResourceConversion,
   CustomResourceDefinition,
   CustomResourceDefinitionNames,
   CustomResourceDefinitionSpec,
 } from '../../object.ts';
-import { checkEach, requireOneOf, findRepeatedIndexes } from '../../validation/checks.ts';
+import { checkEach, requireOneOf } from '../../validation/checks.ts';
 import { fixedNameErrors, checkImmutable } from '../../validation/metadata.ts';
 import { dns1035LabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 import { defaultCheck } from '../rules/check-rules.ts';
@@ -182,8 +182,6 @@ function nameErrors(names: CustomResourceDefinitionNames | undefined, path: stri
   ];
 }
 
-const reviewVersions = ['v1', 'v1beta1'];
-
 /**
  * Validates `spec.conversion`. The errors use the same field paths as Kubernetes' messages, which differ slightly from
  * the real paths in the object.
@@ -210,20 +208,5 @@ function conversionErrors({ strategy, webhook }: CustomResourceConversion): read
       ? clientErrors(clientConfig, clientPath)
       : [requiredField(clientPath, 'required when strategy is set to Webhook')]),
     ...reviewVersionErrors(conversionReviewVersions, versionsPath),
-  ];
-}
-
-function reviewVersionErrors(versions: readonly string[], path: string): readonly FieldError[] {
-  if (versions.length === 0) return [requiredField(path)];
-  const again = findRepeatedIndexes(versions, (version) => `version ${version}`);
-  return [
-    ...checkEach(versions, path, (version, at, index) =>
-      again.has(index)
-        ? [invalidField(at, version, 'duplicate version')]
-        : dns1035LabelProblems(version).map((problem) => invalidField(at, version, problem)),
-    ),
-    ...(versions.some((version) => reviewVersions.includes(version))
-      ? []
-      : [invalidField(path, versions, `must include at least one of ${reviewVersions.join(', ')}`)]),
   ];
 }

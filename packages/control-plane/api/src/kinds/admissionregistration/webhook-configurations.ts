@@ -16,9 +16,9 @@ import type {
 import { whenFieldChanged } from '../../object-rules.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { checkEach, knownValue, findRepeatedIndexes } from '../../validation/checks.ts';
+import { checkEach, findRepeatedIndexes, knownValue } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
-import { dnsSubdomainProblems, dns1035LabelProblems } from '../../validation/names.ts';
+import { dnsSubdomainProblems } from '../../validation/names.ts';
 import {
   conditionErrors,
   defaultRule,
@@ -27,7 +27,7 @@ import {
   reinvocationPolicies,
   ruleErrors,
 } from './match-rules.ts';
-import { clientErrors, defaultClient } from '../../validation/webhook-client.ts';
+import { clientErrors, defaultClient, reviewVersionErrors, reviewVersions } from '../../validation/webhook-client.ts';
 
 type Webhook = MutatingWebhook | ValidatingWebhook;
 
@@ -36,7 +36,6 @@ interface Configuration<W extends Webhook> extends KubeObject {
 }
 
 const sideEffects: readonly string[] = ['None', 'NoneOnDryRun'];
-const reviewVersions: readonly string[] = ['v1', 'v1beta1'];
 
 function nameErrors(name: string, path: string): readonly FieldError[] {
   if (name === '') return [requiredField(path)];
@@ -44,21 +43,6 @@ function nameErrors(name: string, path: string): readonly FieldError[] {
   if (problems.length > 0) return [invalidField(path, name, problems.join(','))];
   if (name.split('.').length >= 3) return [];
   return [invalidField(path, name, 'should be a domain with at least three segments separated by dots')];
-}
-
-function reviewVersionErrors(versions: readonly string[], path: string): readonly FieldError[] {
-  if (versions.length === 0) return [requiredField(path, `must specify one of ${reviewVersions.join(', ')}`)];
-  const again = findRepeatedIndexes(versions, (version) => version);
-  return [
-    ...checkEach(versions, path, (version, at, index) =>
-      again.has(index)
-        ? [invalidField(at, version, 'duplicate version')]
-        : dns1035LabelProblems(version).map((problem) => invalidField(at, version, problem)),
-    ),
-    ...(versions.some((version) => reviewVersions.includes(version))
-      ? []
-      : [invalidField(path, versions, `must include at least one of ${reviewVersions.join(', ')}`)]),
-  ];
 }
 
 function sideEffectErrors(value = '', path: string): readonly FieldError[] {
@@ -84,7 +68,11 @@ function webhookErrors(webhook: Webhook, path: string): readonly FieldError[] {
       : []),
     ...clientErrors(webhook.clientConfig, `${path}.clientConfig`),
     ...conditionErrors(webhook.matchConditions, `${path}.matchConditions`),
-    ...reviewVersionErrors(webhook.admissionReviewVersions, `${path}.admissionReviewVersions`),
+    ...reviewVersionErrors(
+      webhook.admissionReviewVersions,
+      `${path}.admissionReviewVersions`,
+      `must specify one of ${reviewVersions.join(', ')}`,
+    ),
   ];
 }
 

@@ -7,6 +7,7 @@ import {
   notSupported,
   tooLong,
   tooMany,
+  invalidWithoutValue,
 } from '../../field-error.ts';
 import type {
   JobSpec,
@@ -97,11 +98,6 @@ function failureRuleErrors(
       ? [invalidWithoutValue(path, 'specifying one of OnExitCodes and OnPodConditions is required')]
       : []),
   ];
-}
-
-/** Returns an "Invalid value" error whose message does not include the value. */
-export function invalidWithoutValue(field: string, detail: string): FieldError {
-  return { type: 'FieldValueInvalid', field, message: `Invalid value: ${detail}` };
 }
 
 function successRuleErrors(

@@ -2,11 +2,16 @@
  * Validates updates of a Job's status. A Job finishes only once, as either Complete or Failed, and its times, counts
  * and indexes must be consistent with that.
  */
-import { type FieldError, duplicateField, invalidField, requiredField } from '../../field-error.ts';
+import {
+  type FieldError,
+  duplicateField,
+  invalidField,
+  requiredField,
+  invalidWithoutValue,
+} from '../../field-error.ts';
 import type { Job } from '../../object.ts';
 import { checkEach, nonNegative } from '../../validation/checks.ts';
 import { firstCommonIndex, indexCount } from './job-indexes.ts';
-import { invalidWithoutValue } from './job-policies.ts';
 
 type JobCondition = 'Complete' | 'Failed' | 'FailureTarget' | 'SuccessCriteriaMet' | 'Suspended';
 

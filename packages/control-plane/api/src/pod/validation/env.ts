@@ -22,7 +22,7 @@ import {
 import { staysInside } from '../../validation/paths.ts';
 
 /** The pod fields that the downward API offers to environment variables, besides single labels and annotations. */
-export const envFieldPaths: readonly string[] = [
+const envFieldPaths: readonly string[] = [
   'metadata.name',
   'metadata.namespace',
   'metadata.uid',
@@ -58,7 +58,7 @@ const subscript = /^(metadata\.(?:labels|annotations))\['(.*)'\]$/su;
  * Splits a field path such as `metadata.labels['key']` into the map and the key. Returns undefined for a path without a
  * subscript.
  */
-export function fieldPathSubscript(path: string): { readonly map: string; readonly key: string } | undefined {
+function fieldPathSubscript(path: string): { readonly map: string; readonly key: string } | undefined {
   const [, map, key] = subscript.exec(path) ?? [];
   return map === undefined || key === undefined ? undefined : { map, key };
 }

@@ -2,7 +2,13 @@
  * The PersistentVolumeClaimResize admission plugin. It allows a claim to be expanded only if the claim is bound and its
  * StorageClass has `allowVolumeExpansion`.
  */
-import { type PersistentVolumeClaim, compareQuantities, parseQuantity, storageClasses } from '@flotilla/api';
+import {
+  type PersistentVolumeClaim,
+  compareQuantities,
+  parseQuantity,
+  storageClasses,
+  storageClassNameOf,
+} from '@flotilla/api';
 import { type AdmissionPlugin, admissionRejection } from '../plugin.ts';
 
 export const persistentVolumeClaimResize: AdmissionPlugin = {
@@ -16,7 +22,7 @@ export const persistentVolumeClaimResize: AdmissionPlugin = {
     if (old.status?.phase !== 'Bound') {
       throw admissionRejection(attributes, 'Only bound persistent volume claims can be expanded');
     }
-    const [name, oldName] = [classOf(claim), classOf(old)];
+    const [name, oldName] = [storageClassNameOf(claim), storageClassNameOf(old)];
     const storageClass = name === '' || name !== oldName ? undefined : await cluster.get(storageClasses, name);
     if (storageClass?.allowVolumeExpansion === true) return;
     throw admissionRejection(
@@ -28,8 +34,4 @@ export const persistentVolumeClaimResize: AdmissionPlugin = {
 
 function sizeOf({ spec }: PersistentVolumeClaim) {
   return parseQuantity(spec.resources?.requests?.['storage'] ?? '0');
-}
-
-function classOf({ metadata, spec }: PersistentVolumeClaim): string {
-  return metadata.annotations?.['volume.beta.kubernetes.io/storage-class'] ?? spec.storageClassName ?? '';
 }

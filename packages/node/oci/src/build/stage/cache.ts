@@ -13,7 +13,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { createWriteStream, mkdirSync, readdirSync, realpathSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { errorCodeOf, isRecord } from '@flotilla/base';
+import { isRecord, tolerate } from '@flotilla/base';
 import { identifyChild, readJson, removeTree } from '@flotilla/linux';
 import { type Descriptor, layerTypes } from '../../format/manifest.ts';
 import { draftPath, hasWriter, isLivingDraft, writeDurably } from '../../store/drafts.ts';
@@ -140,11 +140,7 @@ export async function writeFile(path: string, chunks: AsyncIterable<Buffer>) {
 
 /** Marks a cache entry as recently used by updating its modification time, if the entry exists. Returns `path`. */
 function markUsed(path: string): string {
-  try {
-    utimesSync(path, new Date(), new Date());
-  } catch (error) {
-    if (errorCodeOf(error) !== 'ENOENT') throw error;
-  }
+  tolerate(['ENOENT'], () => utimesSync(path, new Date(), new Date()));
   return path;
 }
 

@@ -6,7 +6,7 @@
  */
 import { accessSync, constants, existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Clock, OperatingError, errorCodeOf, errorMessageOf, poll } from '@flotilla/base';
+import { type Clock, OperatingError, errorCodeOf, errorMessageOf, poll, tolerate } from '@flotilla/base';
 import type { ContainerConfig, PodSandboxMetadata, RuntimeNotice, UserNamespaceOption } from '@flotilla/cri';
 import {
   type KeptId,
@@ -185,13 +185,8 @@ export function openKeepId({ cluster, firstUseFile, clock, tell }: KeepIdOptions
 const isExchanged = (directory: string): boolean => readExchangeRecord(directory) !== undefined;
 
 function hasFiles(directory: string): boolean {
-  try {
-    return readdirSync(directory).length > 0;
-  } catch (error) {
-    // A directory that cannot be read counts as non-empty: a container has restricted its permissions, as databases do.
-    if (errorCodeOf(error) === 'EACCES') return true;
-    throw error;
-  }
+  // A directory that cannot be read counts as non-empty: a container has restricted its permissions, as databases do.
+  return tolerate(['EACCES'], () => readdirSync(directory).length > 0) ?? true;
 }
 
 function toMappings(id: KeptId): UserNamespaceOption['uids'] {

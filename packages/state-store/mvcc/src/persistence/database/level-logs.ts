@@ -8,7 +8,7 @@
  */
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { endAll, errorCodeOf, syncDirectory } from '@flotilla/base';
+import { endAll, syncDirectory, tolerateAsync } from '@flotilla/base';
 
 export class LevelLogs {
   readonly #directory: string;
@@ -34,11 +34,7 @@ export class LevelLogs {
 }
 
 async function syncUnlessRemoved(path: string): Promise<void> {
-  try {
-    const file = await open(path, 'r+');
-    await endAll([() => file.datasync(), () => file.close()]);
-  } catch (error) {
-    // LevelDB removes a log only after it has synced the table that replaces it.
-    if (errorCodeOf(error) !== 'ENOENT') throw error;
-  }
+  // LevelDB removes a log only after it has synced the table that replaces it.
+  const file = await tolerateAsync(['ENOENT'], () => open(path, 'r+'));
+  if (file) await endAll([() => file.datasync(), () => file.close()]);
 }

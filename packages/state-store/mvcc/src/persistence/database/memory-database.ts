@@ -7,7 +7,7 @@ import { bytesToText, compareBytes } from '../../encoding/bytes.ts';
 import { stateDamaged } from '../format/rows.ts';
 import type { OpenDatabase, Row, RowChange, StateDatabase } from './state-database.ts';
 
-export interface StoredBatch {
+interface StoredBatch {
   readonly changes: readonly RowChange[];
   readonly sync: boolean;
 }

@@ -10,7 +10,7 @@
 import { closeSync, openSync, readSync, readdirSync } from 'node:fs';
 import { type FileHandle, mkdir, open, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { errorCodeOf, errorMessageOf, syncDirectory } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf, syncDirectory, tolerate } from '@flotilla/base';
 import { LRUCache } from 'lru-cache';
 import { stateDamaged } from '../format/rows.ts';
 import type { SyncOptions } from './state-database.ts';
@@ -189,20 +189,11 @@ export class ValueFiles {
 
 async function findLengths(folder: string): Promise<Map<number, number>> {
   const lengths = new Map<number, number>();
-  for (const name of namesIn(folder)) {
+  for (const name of tolerate(['ENOENT'], () => readdirSync(folder)) ?? []) {
     const number = /^(\d{6,})\.values$/.exec(name)?.[1];
     if (number !== undefined) lengths.set(Number(number), (await stat(join(folder, name))).size);
   }
   return lengths;
-}
-
-function namesIn(folder: string): readonly string[] {
-  try {
-    return readdirSync(folder);
-  } catch (error) {
-    if (errorCodeOf(error) === 'ENOENT') return [];
-    throw error;
-  }
 }
 
 function folderOf(directory: string): string {

@@ -9,7 +9,7 @@
 import { readFileSync } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errorCodeOf, yieldToEventLoop } from '@flotilla/base';
+import { errorCodeOf, tolerateAsync, yieldToEventLoop } from '@flotilla/base';
 import { stateDamaged, stateLocked } from '../format/rows.ts';
 import { type LevelFile, loadCodecs } from './level-file.ts';
 import { liveTables } from './manifest.ts';
@@ -84,10 +84,5 @@ async function readWhole(path: string): Promise<Buffer> {
 }
 
 async function sizeOf(path: string): Promise<number | undefined> {
-  try {
-    return (await stat(path)).size;
-  } catch (error) {
-    if (errorCodeOf(error) === 'ENOENT') return undefined;
-    throw error;
-  }
+  return (await tolerateAsync(['ENOENT'], () => stat(path)))?.size;
 }
