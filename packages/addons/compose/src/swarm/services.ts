@@ -3,9 +3,9 @@
  * created through this API.
  */
 import { randomBytes } from 'node:crypto';
-import { persistentVolumeClaims, secrets, volumePerNodeAnnotation } from '@flotilla/api';
-import { isAlreadyExists, isConflict, unlessNotFound } from '@flotilla/api-client';
-import { isRecord, poll } from '@flotilla/base';
+import { notFound, persistentVolumeClaims, secrets, volumePerNodeAnnotation } from '@flotilla/api';
+import { awaitCondition, isAlreadyExists, isConflict, unlessAlreadyExists, unlessNotFound } from '@flotilla/api-client';
+import { isRecord } from '@flotilla/base';
 import { findSpecProblems } from '../plan/problems.ts';
 import { isGlobal, isJob } from '../plan/subject.ts';
 import { toObjectName } from '../stack-service/names.ts';
@@ -196,12 +196,11 @@ async function prepare(call: Call, source: ServiceSpec, running?: StackServiceSp
   for (const name of claims) {
     const metadata = { namespace, name, annotations: { [volumePerNodeAnnotation]: 'true' } };
     const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
-    await client
-      .resource(persistentVolumeClaims)
-      .create({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata, spec: claim }, { signal })
-      .catch((error: unknown) => {
-        if (!isAlreadyExists(error)) throw error;
-      });
+    await unlessAlreadyExists(
+      client
+        .resource(persistentVolumeClaims)
+        .create({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata, spec: claim }, { signal }),
+    );
   }
   return { spec, Warnings: warnings };
 }
@@ -248,13 +247,13 @@ async function replaceSpec(
  * @returns the status message if the service has failed, `noVerdict` after a timeout, and otherwise undefined
  */
 async function verdictOn({ client, signal, clock }: Call, written: StackService): Promise<string | undefined> {
-  const observed = await poll(
-    async () => {
-      const { status = {} } = await client.resource(stackServices).get(written.metadata, { signal });
-      return (status.observedGeneration ?? 0) >= (written.metadata.generation ?? 0) && status;
-    },
-    { clock, signal, interval: 50, timeoutMs: verdictTimeoutMs },
-  );
+  const { name, generation = 0 } = written.metadata;
+  const statusIfObserved = (object: StackService | undefined) => {
+    if (!object) throw notFound({ group: stackServices.group, resource: stackServices.plural }, name);
+    return (object.status?.observedGeneration ?? 0) >= generation && object.status;
+  };
+  const wait = { namespace, name, clock, signal, timeoutMs: verdictTimeoutMs };
+  const observed = await awaitCondition(client, stackServices, statusIfObserved, wait);
   if (!observed) return noVerdict;
   return observed.phase === 'Failed' ? observed.message : undefined;
 }

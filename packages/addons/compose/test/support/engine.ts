@@ -70,16 +70,18 @@ export async function startEngine(t: Test, serveLog: RequestListener = (_, respo
   };
   server.intercept = async (call) => {
     await cluster.intercept(call);
-    const object =
-      call.verb === 'get' && call.ref.resource === 'stackservices' ? await find(call.ref.name ?? '') : undefined;
-    if (!object || !cluster.verdict || object.status?.observedGeneration === object.metadata.generation) return;
-    const { name, generation } = object.metadata;
-    const accepted = {
-      acceptedGeneration: generation,
-      currentSpec: object.spec,
-      previousSpec: object.status?.currentSpec,
-    };
-    await setStatus(name, { observedGeneration: generation, ...accepted, ...cluster.verdict });
+    // The fake controller acts only once the engine is watching, so the verdict reaches the engine as an event.
+    if (call.verb !== 'watch' || call.ref.resource !== 'stackservices' || !cluster.verdict) return;
+    for (const object of (await api.resource(stackServices).list({ namespace })).items) {
+      const { name, generation } = object.metadata;
+      if (object.status?.observedGeneration === generation) continue;
+      const accepted = {
+        acceptedGeneration: generation,
+        currentSpec: object.spec,
+        previousSpec: object.status?.currentSpec,
+      };
+      await setStatus(name, { observedGeneration: generation, ...accepted, ...cluster.verdict });
+    }
   };
 
   /**

@@ -6,11 +6,16 @@ import { nameSelector } from '../client/keys.ts';
 import { createInformer } from './informer.ts';
 
 export interface AwaitOptions extends ObjectName {
+  /** A further field selector, for a caller that may only watch some of the objects. */
+  readonly fieldSelector?: string;
   readonly clock?: Clock;
   readonly signal?: AbortSignal | undefined;
   /** Default: no limit. */
   readonly timeoutMs?: number | undefined;
 }
+
+type Condition<T, R> = (object: T | undefined) => R | undefined | false;
+type Call<T extends KubeObject, R, Limit> = [ApiClient, ResourceType<T>, Condition<T, R>, AwaitOptions & Limit];
 
 /** The status codes of a list or watch that another attempt would get again. */
 const finalCodes: readonly number[] = [400, 401, 403, 404, 405];
@@ -22,17 +27,22 @@ const finalCodes: readonly number[] = [400, 401, 403, 404, 405];
  * @returns undefined if the condition does not hold after `timeoutMs`
  * @throws the reason of the aborted signal, an error of `condition`, or an ApiError if the server refuses the watch
  */
+export function awaitCondition<T extends KubeObject, R>(
+  ...call: Call<T, R, { readonly timeoutMs?: never }>
+): Promise<R>;
+export function awaitCondition<T extends KubeObject, R>(...call: Call<T, R, object>): Promise<R | undefined>;
 export async function awaitCondition<T extends KubeObject, R>(
   client: ApiClient,
   type: ResourceType<T>,
-  condition: (object: T | undefined) => R | undefined | false,
-  { name, namespace, signal, clock = systemClock, timeoutMs }: AwaitOptions,
+  condition: Condition<T, R>,
+  { name, namespace, fieldSelector: further, signal, clock = systemClock, timeoutMs }: AwaitOptions,
 ): Promise<R | undefined> {
   const failed = new AbortController();
   const onFailure = (error: unknown): void => {
     if (error instanceof ApiError && finalCodes.includes(error.code)) failed.abort(error);
   };
-  const informer = createInformer(client, type, { namespace, fieldSelector: nameSelector(name), clock, onFailure });
+  const fieldSelector = further ? `${nameSelector(name)},${further}` : nameSelector(name);
+  const informer = createInformer(client, type, { namespace, fieldSelector, clock, onFailure });
   let result: R | undefined;
   const holds = (): boolean => {
     try {

@@ -81,6 +81,8 @@ t.test('a kubelet may read only the requests of its node, and may not answer the
   const paths = ['/n1', '/n2', '', '?fieldSelector=spec.nodeName=n1', '?fieldSelector=spec.nodeName=n2'];
   const codes = await Promise.all(paths.map(async (path) => (await kubelet.get(requests + path)).code));
   t.same(codes, [200, 403, 403, 200, 403]);
+  const awaited = await kubelet.get(`${requests}?fieldSelector=metadata.name=n1,spec.nodeName=n1`);
+  t.match(awaited, { code: 200, json: { items: [{ metadata: { name: 'n1' } }] } }, 'as the kubelet waits for one');
   t.equal((await kubelet.patch(`${requests}/n1/status`, {})).code, 403);
 });
 

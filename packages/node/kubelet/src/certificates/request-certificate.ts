@@ -3,8 +3,8 @@
  * approved and signed.
  */
 import { type CertificateSigningRequest, certificateSigningRequests } from '@flotilla/api';
-import { createInformer, type ApiClient } from '@flotilla/api-client';
-import { OperatingError, createTaskGroup } from '@flotilla/base';
+import { type ApiClient, awaitCondition } from '@flotilla/api-client';
+import { OperatingError } from '@flotilla/base';
 import type { KeyPair } from '@flotilla/base/certificate';
 import type { NodeCertificate } from './node-certificate.ts';
 
@@ -38,39 +38,23 @@ export async function requestCertificate(client: ApiClient, wanted: Wanted, sign
 
 /** Waits until a CertificateSigningRequest has been signed, and returns its certificate in base64. */
 async function issued(client: ApiClient, name: string, signal: AbortSignal): Promise<string> {
-  const group = createTaskGroup();
-  const informer = createInformer(client, certificateSigningRequests, { fieldSelector: `metadata.name=${name}` });
-  let abort = (): void => undefined;
-  try {
-    return await new Promise((resolve, reject) => {
-      const fail = (code: string, message: string, options?: ErrorOptions): void =>
-        reject(new OperatingError(code, message, options));
-      const inspect = ({ status }: CertificateSigningRequest): void => {
-        const refused = status?.conditions?.find(({ type }) => type === 'Denied' || type === 'Failed');
-        const why = refused && [refused.reason, refused.message].filter(Boolean).join(': ');
-        if (status?.certificate) resolve(status.certificate);
-        else if (refused)
-          fail('CERTIFICATE_DENIED', `the request ${name} is ${refused.type.toLowerCase()} (${why})`, {
-            cause: { code: refused.reason },
-          });
-      };
-      abort = () => fail('ABORTED', `the request ${name} was aborted`);
-      signal.addEventListener('abort', abort, { once: true });
-      if (signal.aborted) abort();
-      const failAsGone = (): void =>
-        fail('CERTIFICATE_REQUEST_GONE', `the request ${name} was deleted before it was approved or denied`);
-      informer.onChange({ added: inspect, updated: (_, request) => inspect(request), deleted: failAsGone });
-      informer.start(group);
-      // Check that the CertificateSigningRequest still exists, because a deletion before the informer's first list
-      // causes no event. The controllers can delete a request that quickly if an API server with a wrong clock has
-      // given it an old creation time.
-      group.run('first list', async (listing) => {
-        await informer.waitForSync(listing);
-        if (informer.list().length === 0) failAsGone();
-      });
-    });
-  } finally {
-    signal.removeEventListener('abort', abort);
-    await group.close();
-  }
+  const certificateIn = (request: CertificateSigningRequest | undefined): string | undefined => {
+    // The request may be gone at the first look: the controllers delete it at once if an API server with a wrong clock
+    // has given it an old creation time.
+    if (!request) {
+      const text = `the request ${name} was deleted before it was approved or denied`;
+      throw new OperatingError('CERTIFICATE_REQUEST_GONE', text);
+    }
+    if (request.status?.certificate) return request.status.certificate;
+    const refused = request.status?.conditions?.find(({ type }) => type === 'Denied' || type === 'Failed');
+    if (!refused) return undefined;
+    const why = [refused.reason, refused.message].filter(Boolean).join(': ');
+    const text = `the request ${name} is ${refused.type.toLowerCase()} (${why})`;
+    throw new OperatingError('CERTIFICATE_DENIED', text, { cause: { code: refused.reason } });
+  };
+  return await awaitCondition(client, certificateSigningRequests, certificateIn, { name, signal }).catch(
+    (error: unknown) => {
+      throw signal.aborted ? new OperatingError('ABORTED', `the request ${name} was aborted`) : error;
+    },
+  );
 }

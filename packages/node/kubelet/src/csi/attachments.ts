@@ -4,8 +4,8 @@
  * opposite order, so a mounted volume is never detached.
  */
 import { type Node, deepEqual, nodes, volumeAttachments } from '@flotilla/api';
-import type { ApiClient } from '@flotilla/api-client';
-import { type Clock, type Logger, OperatingError, createLock, poll, repeat } from '@flotilla/base';
+import { type ApiClient, awaitCondition } from '@flotilla/api-client';
+import { type Clock, type Logger, OperatingError, createLock, repeat } from '@flotilla/base';
 import { type VolumeId, sha256, uniqueVolumeName } from './layout.ts';
 import type { VolumeRecords } from './volume-records.ts';
 
@@ -36,8 +36,8 @@ export interface AttachmentOptions {
   currentNode(): Node | undefined;
 }
 
-/** The checks of whether a volume is attached. When the time is up, the pod gets an Event and its worker retries. */
-const attachmentChecks = { interval: { initialMs: 100, maxMs: 2_000, jitter: 0 }, timeoutMs: 15_000 };
+/** When this time is up, the pod gets an Event and its worker retries. */
+const attachTimeoutMs = 15_000;
 const repairMs = 10_000;
 
 export function createAttachments(options: AttachmentOptions): Attachments {
@@ -60,15 +60,11 @@ export function createAttachments(options: AttachmentOptions): Attachments {
   return {
     reportInUse,
     async waitFor(volume, signal) {
-      const isListed = ({ status }: Node): boolean =>
-        status?.volumesAttached?.some((one) => one.name === uniqueVolumeName(volume)) === true;
-      let reported: Node | undefined = await reportInUse();
-      const check = async (): Promise<boolean> => {
-        const node = reported ?? (await client.resource(nodes).get({ name }, { signal }));
-        reported = undefined;
-        return isListed(node);
-      };
-      const isAttached = await poll(check, { ...attachmentChecks, clock, signal });
+      const isListed = (node: Node | undefined): boolean =>
+        node?.status?.volumesAttached?.some((one) => one.name === uniqueVolumeName(volume)) === true;
+      // The kubelet's cached Node won't do, because it may be older than the report.
+      const wait = { name, clock, signal, timeoutMs: attachTimeoutMs };
+      const isAttached = isListed(await reportInUse()) || (await awaitCondition(client, nodes, isListed, wait));
       const attachment = `csi-${sha256(`${volume.handle}${volume.driver}${name}`)}`;
       const found = isAttached
         ? await client.resource(volumeAttachments).get({ name: attachment }, { signal })

@@ -21,7 +21,7 @@ import {
   type VolumeSpec,
 } from '../../dist/csi/volume-spec.js';
 import { call, callAt, checkCases, checkFields, fails } from '../support/expectations.ts';
-import { fake, fakeClient, podWith, type Sketch } from '../support/fakes.ts';
+import { fake, fakeClient, podWith, type Sketch, withWatch } from '../support/fakes.ts';
 import { Fixture } from '../support/fixture.ts';
 
 const source = { driver: 'disk', volumeHandle: 'h' };
@@ -363,13 +363,14 @@ t.test('the kubelet applies fsGroup to a mounted volume unless the driver does',
 });
 
 function openAttachments(f: Fixture) {
-  const node: { status?: object } = {};
+  const node: { metadata: object; status?: object } = { metadata: { name: 'node-1', resourceVersion: '1' } };
   const attachment = { metadata: {}, status: { attached: true, attachmentMetadata: { lun: '1' } } };
-  const client = fakeClient(f, { 'Node/node-1': node, [`VolumeAttachment/csi-${sha256('hdisknode-1')}`]: attachment });
+  const objects = { 'Node/node-1': node, [`VolumeAttachment/csi-${sha256('hdisknode-1')}`]: attachment };
+  const { client, notify } = withWatch(fakeClient(f, objects), 'Node', () => [node]);
   const list = () =>
     ['h', 'a', 'h', 'inline'].map((handle) => ({ driver: 'disk', handle, needsAttachment: handle !== 'inline' }));
   const attachments = createAttachments(fake({ ...f.context, client, records: { list }, currentNode: () => node }));
-  return { node, attachment, attachments };
+  return { node, attachment, attachments, notify };
 }
 
 const volumesInUse = ['kubernetes.io/csi/disk^a', 'kubernetes.io/csi/disk^h'];
@@ -378,7 +379,7 @@ const reportAt = (atMs: number) =>
 
 t.test('a volume is reported as in use before the kubelet waits for its attachment', async (t) => {
   const f = new Fixture(t);
-  const { node, attachment, attachments } = openAttachments(f);
+  const { node, attachment, attachments, notify } = openAttachments(f);
   const wait = async () => {
     const attached = attachments.waitFor(specOf(), f.signal);
     await f.durationOf(attached, 20_000);
@@ -388,7 +389,10 @@ t.test('a volume is reported as in use before the kubelet waits for its attachme
   node.status = { volumesAttached: [{ name: 'other' }] };
   await t.rejects(wait(), notAttached);
   checkFields(t, f.takeCalls(), [reportAt(0)]);
-  f.clock.after(500, () => (node.status = { volumesAttached: [{ name: 'other' }, { name: volumesInUse[1] }] }));
+  f.clock.after(500, () => {
+    node.status = { volumesAttached: [{ name: 'other' }, { name: volumesInUse[1] }] };
+    notify();
+  });
   t.strictSame(await wait(), { lun: '1' });
   attachment.metadata = { deletionTimestamp: 'now' };
   await t.rejects(wait(), notAttached, 'the volume is being detached');

@@ -1,4 +1,5 @@
 /** Builds the objects and collaborators of unit tests from only the fields that matter to a test. */
+import { EventEmitter, on } from 'node:events';
 import {
   ApiError,
   type Container,
@@ -101,4 +102,22 @@ export function fakeClient(f: Fixture, objects: Record<string, object | undefine
       };
     },
   });
+}
+
+/** Lets a client list and watch one kind. `notify` sends its objects to the watch, and `selectors` records the lists. */
+export function withWatch(inner: ApiClient, kind: string, read: () => readonly object[]) {
+  const selectors: string[] = [];
+  const changes = new EventEmitter();
+  const list = async ({ fieldSelector }: { fieldSelector: string }) => {
+    selectors.push(fieldSelector);
+    return { items: structuredClone(read()), resourceVersion: '1', continue: '' };
+  };
+  async function* watch({ signal }: { signal: AbortSignal }) {
+    for await (const _ of on(changes, 'change', { signal }))
+      for (const object of structuredClone(read())) yield { type: 'MODIFIED', object };
+  }
+  const client = fake<ApiClient>({
+    resource: (type) => ({ ...inner.resource(type), ...(type.kind === kind && { type, list, watch }) }),
+  });
+  return { client, selectors, notify: () => void changes.emit('change') };
 }

@@ -9,7 +9,7 @@ import { createPodCertificates } from '../../dist/volume/projected/pod-certifica
 import { makeStubRequest } from '../../dist/volume/projected/stub-request.js';
 import { createTrustBundles, selectTrustAnchors } from '../../dist/volume/projected/trust-bundles.js';
 import { checkCases, fails } from '../support/expectations.ts';
-import { fake, fakeClient, podWith } from '../support/fakes.ts';
+import { fake, fakeClient, podWith, withWatch } from '../support/fakes.ts';
 import { Fixture } from '../support/fixture.ts';
 
 const pem = (body: string): string => `-----BEGIN CERTIFICATE-----\n${body}\n-----END CERTIFICATE-----\n`;
@@ -66,24 +66,24 @@ t.test('the request for each type of key has a valid signature', async (t) => {
 
 function openCertificates(f: Fixture, status: object) {
   const request = { metadata: { name: 'req-1' }, status };
-  const client = fakeClient(f, {
+  const objects = fakeClient(f, {
     'ServiceAccount/shop/default': { metadata: { uid: 'account-uid' } },
     'Node/node-1': { metadata: { uid: 'node-uid' } },
     PodCertificateRequest: request,
-    'PodCertificateRequest/req-1': request,
   });
+  const { client, selectors } = withWatch(objects, 'PodCertificateRequest', () => [request]);
   let issued = 0;
   const certificates = createPodCertificates({ ...f.context, client, randomness: systemRandomness }, () => issued++);
   const get = () =>
     certificates.get(podWith({ nodeName: 'node-1' }), 'id', fake({ signerName: 's', keyType: 'ED25519' }));
   const advanceUntil = (isDone: () => boolean) => until(() => f.clock.advance(500).then(isDone), { pauseMs: 1 });
-  return { get, advanceUntil, issued: () => issued, close: certificates.close };
+  return { get, selectors, advanceUntil, issued: () => issued, close: certificates.close };
 }
 
 t.test("a pod's certificate is requested, and renewed with a new key when its signer says so", async (t) => {
   const f = new Fixture(t);
   const refreshAtMs = f.clock.wallMs() + 600_000;
-  const { get, advanceUntil, issued, close } = openCertificates(f, {
+  const { get, selectors, advanceUntil, issued, close } = openCertificates(f, {
     conditions: [{ type: 'Issued' }],
     certificateChain: pem('AAAA'),
     beginRefreshAt: new Date(refreshAtMs).toISOString(),
@@ -93,6 +93,7 @@ t.test("a pod's certificate is requested, and renewed with a new key when its si
   await advanceUntil(() => issued() === 1);
   const first = get();
   t.equal(first.chain, pem('AAAA'));
+  t.strictSame(selectors, ['metadata.name=req-1,spec.nodeName=node-1'], 'the node authorizer needs the node name');
   const spec = { podUID: 'web-uid', serviceAccountUID: 'account-uid', nodeUID: 'node-uid', signerName: 's' };
   t.match(f.takeCalls(), [{ args: [{ spec }] }]);
   await f.clock.advance(refreshAtMs - f.clock.wallMs() - 1000);

@@ -10,10 +10,17 @@ import {
   isBeingRestored,
   isTerminating,
   parseApiVersion,
+  resourceQuotas,
   restoringLabel,
 } from '@flotilla/api';
-import { type ResourceClient, discoverResources, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, errorMessageOf, poll } from '@flotilla/base';
+import {
+  type ResourceClient,
+  awaitCondition,
+  discoverResources,
+  isAlreadyExists,
+  unlessNotFound,
+} from '@flotilla/api-client';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import type { VolumeContext } from '@flotilla/volumes';
 import {
   type AnyObject,
@@ -72,7 +79,6 @@ const essentialKinds = [
   'ResourceQuota',
 ];
 const quotaWaitMs = 30_000;
-const quotaPollMs = 200;
 
 /**
  * Carries out the steps, and returns a message for each object that failed.
@@ -121,14 +127,9 @@ async function create(context: ObjectContext, saved: AnyObject): Promise<void> {
 }
 
 /** Gives the quota controller some time to count the usage, without which the quota would reject the next objects. */
-async function awaitUsage(context: ObjectContext, quota: AnyObject): Promise<void> {
-  const isCounted = async (): Promise<boolean> => 'used' in ((await readCurrent(context, quota))?.status ?? {});
-  await poll(isCounted, {
-    clock: context.clock,
-    signal: context.signal,
-    interval: quotaPollMs,
-    timeoutMs: quotaWaitMs,
-  });
+async function awaitUsage({ api, clock, signal }: ObjectContext, { metadata }: AnyObject): Promise<void> {
+  const wait = { namespace: metadata.namespace, name: metadata.name, clock, signal, timeoutMs: quotaWaitMs };
+  await awaitCondition(api, resourceQuotas, (quota) => quota?.status?.used !== undefined, wait);
 }
 
 /** Adds those labels and annotations of the backup that the object lacks. */

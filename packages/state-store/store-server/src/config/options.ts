@@ -20,7 +20,7 @@ import { type StoreOptionValues, storeOptionTable } from './option-table.ts';
 import { checkPlaintext } from './plaintext.ts';
 import { type TokenSettings, parseTokenOptions } from './token-options.ts';
 
-export { type StoreOptionValues, protectiveFlags, storeOptionTable } from './option-table.ts';
+export { type StoreOptionValues, storeOptionTable } from './option-table.ts';
 
 export type AutoCompactionRule =
   | { readonly mode: 'periodic'; readonly periodMs: number }

@@ -2,9 +2,17 @@
  * Reaches a node through a temporary pod that runs no program, to pull an image, create a replica or read the logs of
  * stopped replicas. Unlike `nodes/proxy`, that needs no right beyond the project's namespace.
  */
-import { type Container, type DockerOptions, type Pod, type PodSpec, encodeDockerOptions, pods } from '@flotilla/api';
-import { unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, poll, systemClock } from '@flotilla/base';
+import {
+  type Container,
+  type DockerOptions,
+  type Pod,
+  type PodSpec,
+  encodeDockerOptions,
+  notFound,
+  pods,
+} from '@flotilla/api';
+import { awaitCondition, unlessNotFound } from '@flotilla/api-client';
+import { OperatingError } from '@flotilla/base';
 import type { Site } from './project-state.ts';
 
 interface InertPod {
@@ -30,7 +38,6 @@ const inertContainer = {
 };
 /** Ends a pod whose command was killed before it could delete the pod. */
 const activeDeadlineSeconds = 6 * 3600;
-const pollMaxMs = 250;
 const nodeTimeoutMs = 60_000;
 
 /**
@@ -43,7 +50,7 @@ export async function withInertPod<T>(
   use: (pod: Pod) => T | Promise<T>,
 ): Promise<T> {
   const resource = api.resource(pods);
-  let pod = await resource.create({
+  const pod = await resource.create({
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: {
@@ -60,17 +67,20 @@ export async function withInertPod<T>(
       activeDeadlineSeconds,
     },
   });
-  const deadlineMs = systemClock.monotonicMs() + nodeTimeoutMs;
-  try {
-    const check = async (): Promise<boolean> => {
-      pod = await resource.get(pod.metadata, { signal });
-      if (isSettled(pod)) return true;
-      if (pod.status?.startTime || systemClock.monotonicMs() <= deadlineMs) return false;
-      throw new OperatingError('NODE_UNAVAILABLE', 'the node does not answer: see `flotilla status`');
+  const { name } = pod.metadata;
+  const waitUntil = (holds: (pod: Pod) => boolean, timeoutMs?: number): Promise<Pod | undefined> => {
+    const podIfHolds = (found: Pod | undefined): Pod | false => {
+      if (!found) throw notFound({ group: '', resource: 'pods' }, name);
+      return holds(found) && found;
     };
-    if (!isSettled(pod))
-      await poll(check, { clock: systemClock, signal, interval: { initialMs: 5, maxMs: pollMaxMs } });
-    return await use(pod);
+    return awaitCondition(api, pods, podIfHolds, { namespace, name, signal, timeoutMs });
+  };
+  try {
+    const isTaken = (one: Pod): boolean => isSettled(one) || one.status?.startTime !== undefined;
+    const taken = isSettled(pod) ? pod : await waitUntil(isTaken, nodeTimeoutMs);
+    const settled = taken && (isSettled(taken) ? taken : await waitUntil(isSettled));
+    if (!settled) throw new OperatingError('NODE_UNAVAILABLE', 'the node does not answer: see `flotilla status`');
+    return await use(settled);
   } finally {
     await unlessNotFound(resource.delete(pod.metadata, { gracePeriodSeconds: 0 }));
   }

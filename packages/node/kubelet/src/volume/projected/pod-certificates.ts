@@ -2,16 +2,17 @@
  * Obtains and renews the certificates of one pod's `podCertificate` projections, through PodCertificateRequests. Each
  * request has a new key, which never leaves the node. A signer may take long, so requests run in the background.
  */
-import { type Pod, type VolumeProjection, nodes, podCertificateRequests, serviceAccounts } from '@flotilla/api';
 import {
-  type NextRound,
-  OperatingError,
-  createTaskGroup,
-  errorCodeOf,
-  errorMessageOf,
-  poll,
-  repeat,
-} from '@flotilla/base';
+  type Pod,
+  type PodCertificateRequest,
+  type VolumeProjection,
+  nodes,
+  notFound,
+  podCertificateRequests,
+  serviceAccounts,
+} from '@flotilla/api';
+import { type NextRound, OperatingError, createTaskGroup, errorCodeOf, errorMessageOf, repeat } from '@flotilla/base';
+import { awaitCondition } from '@flotilla/api-client';
 import { podIdentityOf } from '../../pod/pod-identity.ts';
 import type { PodTokensOptions } from './service-account-tokens.ts';
 import { makeStubRequest } from './stub-request.ts';
@@ -124,22 +125,24 @@ async function createRequest({ client }: PodTokensOptions, { pod, projection, si
  * @throws OperatingError `CERTIFICATE_DENIED`, or an ApiError, for example if the request has been deleted
  */
 async function requestCredential(options: PodTokensOptions, wanted: Wanted) {
-  const { client, clock, randomness } = options;
-  const { projection, signal } = wanted;
+  const { client, clock } = options;
+  const { pod, projection, signal } = wanted;
   const { key, request } = await makeStubRequest(projection.keyType ?? '');
   const { metadata } = await createRequest(options, wanted, request);
-  return await poll(
-    async () => {
-      const { status } = await client.resource(podCertificateRequests).get(metadata, { signal });
-      const verdict = status?.conditions?.find(({ type }) => ['Issued', 'Denied', 'Failed'].includes(type));
-      if (!verdict) return undefined;
-      if (verdict.type !== 'Issued') {
-        const message = `PodCertificateRequest ${metadata.name} is ${verdict.type} (${verdict.reason}: ${verdict.message})`;
-        throw new OperatingError('CERTIFICATE_DENIED', message);
-      }
-      const chain = pemCertificates(status?.certificateChain ?? '').join('');
-      return { key, chain, refreshAtMs: Date.parse(status?.beginRefreshAt ?? '') || 0 };
-    },
-    { clock, signal, randomness, interval: { initialMs: 200, maxMs: 15_000 } },
-  );
+  const { namespace, name } = metadata;
+  const credentialIn = (found: PodCertificateRequest | undefined) => {
+    if (!found) throw notFound({ group: podCertificateRequests.group, resource: podCertificateRequests.plural }, name);
+    const { status } = found;
+    const verdict = status?.conditions?.find(({ type }) => ['Issued', 'Denied', 'Failed'].includes(type));
+    if (!verdict) return undefined;
+    if (verdict.type !== 'Issued') {
+      const message = `PodCertificateRequest ${name} is ${verdict.type} (${verdict.reason}: ${verdict.message})`;
+      throw new OperatingError('CERTIFICATE_DENIED', message);
+    }
+    const chain = pemCertificates(status?.certificateChain ?? '').join('');
+    return { key, chain, refreshAtMs: Date.parse(status?.beginRefreshAt ?? '') || 0 };
+  };
+  // The node authorizer lets a node watch only the requests that it selects by its own name.
+  const wait = { namespace, name, fieldSelector: `spec.nodeName=${pod.spec.nodeName}`, clock, signal };
+  return await awaitCondition(client, podCertificateRequests, credentialIn, wait);
 }
