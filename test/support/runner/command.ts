@@ -5,12 +5,23 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { compiledPath, isShort, root } from './suites.ts';
+import { compiledPath, isShort, isUnitTest, root } from './suites.ts';
 
 export type Command = readonly [program: string, ...args: string[]];
 
 /** NODE_EXTRA_CA_CERTS makes each start of Node 20 four times as slow. */
 const cleanEnvironment = ['env', '-u', 'NODE_EXTRA_CA_CERTS'] as const;
+
+/**
+ * V8's defaults suit a program that has idle cores and may stay small. Unit tests keep every core busy, so collecting
+ * on other threads only adds work, and each process soon grows to these sizes.
+ */
+const unitTestHeap = [
+  '--single-threaded-gc',
+  '--min-semi-space-size=16',
+  '--initial-old-space-size=128',
+  '--no-flush-bytecode',
+] as const;
 
 const isolateScript = join(root, 'test/support/runner/isolate.sh');
 let hasIsolated: boolean | undefined;
@@ -32,6 +43,7 @@ export function commandFor(files: readonly string[], nodeFlags: readonly string[
   const isolation = !files.every(isShort) && mayIsolate() ? [isolateScript, ...network] : [];
   const preloads = ['lean-process.js', 'property-seed.js', ...(process.env['PAUSES'] ? ['pauses.js'] : [])];
   const flags = preloads.map((name) => `--import=${new URL(name, import.meta.url).href}`);
+  const heap = files.every(isUnitTest) ? unitTestHeap : [];
   const program = files.length > 1 ? [ownModule('shared-process.js'), ...files] : files.map(compiledPath);
-  return [...cleanEnvironment, ...isolation, process.execPath, ...nodeFlags, ...flags, ...program];
+  return [...cleanEnvironment, ...isolation, process.execPath, ...nodeFlags, ...heap, ...flags, ...program];
 }
