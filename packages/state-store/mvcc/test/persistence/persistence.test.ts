@@ -148,6 +148,7 @@ t.test(
   'if the state database loses all writes after any point, it still holds a valid earlier state, and replaying the Raft log restores the rest',
   async (t) => {
     const entries = sampleEntries(400, 11);
+    const finalHash = hashAfter(entries, entries.length);
     const property = fc.asyncProperty(
       fc.array(fc.integer({ min: 1, max: 30 }), { minLength: 1 }),
       fc.nat(),
@@ -170,8 +171,7 @@ t.test(
         if (hashState(again.store) !== hashAfter(entries, appliedIndex))
           throw new Error('the state does not match any earlier state');
         applyAll(again.store, entries.slice(appliedIndex));
-        if (hashState(again.store) !== hashAfter(entries, entries.length))
-          throw new Error('replaying the log does not lead to the final state');
+        if (hashState(again.store) !== finalHash) throw new Error('replaying the log does not lead to the final state');
         await again.state.close();
       },
     );

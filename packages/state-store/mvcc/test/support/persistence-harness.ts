@@ -13,7 +13,7 @@ import {
   openState,
 } from '@flotilla/mvcc';
 import { operation, write } from './operations.ts';
-import { applyData, checkOperation, entryData, encodeOperation } from './server.ts';
+import { applyData, checkOperation, entryData, encodeOperation, nextEntry } from './server.ts';
 import { createTestClock } from './test-clock.ts';
 
 export const identity = { clusterId: 77n, memberId: 5n };
@@ -52,6 +52,11 @@ export async function finished(incoming: IncomingSnapshot): Promise<OpenedState>
   return replaced;
 }
 
+/** Applies an entry without computing its answer, which would cost more than the entry itself. */
+function applyAsFollower(store: Store, data: Uint8Array): void {
+  store.apply([nextEntry(store, data)], () => false);
+}
+
 /** Generates `count` random operations, and returns the log entry data for those that are valid and need an entry. */
 export function sampleEntries(count: number, seed: number): Uint8Array[] {
   const reference = createStore();
@@ -60,7 +65,7 @@ export function sampleEntries(count: number, seed: number): Uint8Array[] {
     const asked = operationAt(reference.revision);
     const data = checkOperation(asked) ? undefined : encodeOperation(asked);
     if (!data) continue;
-    applyData(reference, data);
+    applyAsFollower(reference, data);
     entries.push(data);
   }
   return entries;
@@ -73,7 +78,7 @@ export function applyAll(store: Store, entries: readonly Uint8Array[]): void {
 /** Returns the state hash of a new in-memory store after it has applied the first `count` entries. */
 export function hashAfter(entries: readonly Uint8Array[], count: number): number {
   const store = createStore();
-  applyAll(store, entries.slice(0, count));
+  for (const data of entries.slice(0, count)) applyAsFollower(store, data);
   return hashState(store);
 }
 
