@@ -2,6 +2,7 @@
  * Tests that a member refuses a data directory that is corrupt, incomplete or belongs to another member, unless the
  * directory never held any data.
  */
+import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
 import type { HardState } from '@flotilla/raft';
 import {
@@ -290,7 +291,7 @@ t.test(
       onFailure: () => undefined,
     });
     await t.rejects(opening, { message: 'refused' });
-    t.strictSame(files.image().get(firstSegment), torn);
+    t.ok(isDeepStrictEqual(files.image().get(firstSegment), torn), 'the segment is unchanged');
     const { recovered, warnings, log: again } = await openLog(files);
     t.equal(recovered.entries.length, 3);
     t.strictSame(warnings, ['truncated the unsynced tail of the log']);

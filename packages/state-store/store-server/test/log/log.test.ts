@@ -1,4 +1,5 @@
 /** Tests that the durable log keeps its entries across restarts, crashes, compaction and snapshots. */
+import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import t from 'tap';
 import type { HardState } from '@flotilla/raft';
@@ -170,7 +171,7 @@ t.test('opening the log syncs the writes that a killed process left unsynced', a
   hang = false;
   const again = await openLog(files);
   t.equal(again.recovered.entries.at(-1)?.index, 4);
-  t.strictSame(files.durableImage(), files.image());
+  t.ok(isDeepStrictEqual(files.durableImage(), files.image()), 'all bytes are durable');
   const lost = await openLog(createMemoryFiles(files.durableImage()));
   t.strictSame(comparableLogContent(lost), comparableLogContent(again));
   await lost.log.close();
