@@ -49,6 +49,17 @@ t.test('a long, malformed timeout parameter is rejected without regular expressi
   t.equal(code, 400);
 });
 
+/** Generates text for a URL. fast-check's own generators for URLs first build a table of a million characters. */
+function urlText(punctuation: string): fc.Arbitrary<string> {
+  const plain = `abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789${punctuation}`.split('');
+  const escaped = fc
+    .nat({ max: 0x10_ffff })
+    .map((point) => Buffer.from(String.fromCodePoint(point)).toString('hex').replaceAll(/../gu, '%$&'));
+  return fc.string({ unit: fc.oneof({ weight: 10, arbitrary: fc.constantFrom(...plain) }, escaped) });
+}
+
+const webPath = fc.array(urlText("-._~!$&'()*+,;=:@")).map((segments) => segments.map((one) => `/${one}`).join(''));
+
 t.test('random request bodies and paths never make the API server respond with a 5xx error', async (t) => {
   const anything = fc.oneof(
     fc.json(),
@@ -88,7 +99,7 @@ t.test('random request bodies and paths never make the API server respond with a
     { numRuns: 150 },
   );
   await fc.assert(
-    fc.asyncProperty(fc.webPath(), fc.webQueryParameters(), async (path, query) => {
+    fc.asyncProperty(webPath, urlText("-._~!$&'()*+,;=:@/?"), async (path, query) => {
       for (const prefix of ['', '/api/v1/namespaces', '/apis', '/openapi/v3', configMaps]) {
         const { code, text } = await client.get(`${prefix}${path === '' ? '/' : path}?${query}&timeoutSeconds=1`);
         if (code >= 500) throw new Error(`${prefix}${path}?${query}: ${text}`);

@@ -197,9 +197,9 @@ function watchedStream(opened: Promise<IncomingMessage>): WatchedStream {
   async function* events(): AsyncGenerator<Json, void> {
     const response = await opened;
     let text = '';
-    for await (const chunk of response as AsyncIterable<Buffer>) {
-      text += chunk.toString();
-      const lines = text.split('\n');
+    for await (const chunk of response.setEncoding('utf8') as AsyncIterable<string>) {
+      const [first = '', ...rest] = chunk.split('\n');
+      const lines = [text + first, ...rest];
       text = lines.pop() ?? '';
       for (const line of lines) yield JSON.parse(line) as Json;
     }
