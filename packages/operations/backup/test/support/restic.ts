@@ -10,14 +10,15 @@ import type { RepositoryAccess } from '../../dist/repository/access.js';
 
 /**
  * The shell script that fakes restic. Snapshots are numbered: the third has the ID `0000000300000003`, and its time is
- * 3 seconds after noon. If the repository contains a file `fail-COMMAND`, that command fails.
+ * 3 seconds after noon. If the repository contains a file `fail-COMMAND`, that command fails. The script prefers
+ * the shell's built-ins, because the tests call it hundreds of times.
  */
 const script = `r=$RESTIC_REPOSITORY
 if [ "$1" = init ]; then mkdir -p "$r/data"; echo 0 > "$r/count"; echo "{\\"id\\":\\"repository-$$\\"}" > "$r/config"; exit; fi
 [ -f "$r/config" ] || { echo "Fatal: unable to open config file: no such file or directory" >&2; exit 1; }
 [ -f "$r/fail-$1" ] && { cat "$r/fail-$1" >&2; exit 1; }
 case "$*" in
-'cat config'*) cat "$r/config" ;;
+'cat config'*) exec cat "$r/config" ;;
 'check --quiet --read-data-subset='*) ;;
 'list locks --no-lock --no-cache') ;;
 'snapshots --json --no-lock --tag flotilla --no-cache')
@@ -26,11 +27,13 @@ case "$*" in
   echo ']' ;;
 'backup --json --quiet --stdin --stdin-filename '*' --host '*' --tag '*)
   read -r count < "$r/count"; count=$((count + 1)); echo $count 1<> "$r/count" # A signal must not leave it empty.
-  id=$(printf %08d%08d $count $count); size=$(tee "$r/data/$id-$6" | wc -c)
-  printf '{"id":"%s","time":"2026-06-01T12:%02d:%02d.5Z","hostname":"%s","tags":["%s"]}\\n' $id $((count / 60)) $((count % 60)) $8 \\
-    "$(echo "\${10}" | sed 's/,/","/g')" > "$r/data/$id.json"
+  id=$((100000000 + count)); id=\${id#1}\${id#1}; size=$(tee "$r/data/$id-$6" | wc -c)
+  tags=; rest=\${10},
+  while [ -n "$rest" ]; do tags=$tags\\"\${rest%%,*}\\",; rest=\${rest#*,}; done
+  printf '{"id":"%s","time":"2026-06-01T12:%02d:%02d.5Z","hostname":"%s","tags":[%s]}\\n' $id $((count / 60)) $((count % 60)) $8 \\
+    "\${tags%,}" > "$r/data/$id.json"
   echo "{\\"message_type\\":\\"summary\\",\\"total_bytes_processed\\":$size,\\"data_added\\":$((size / 3))}" ;;
-'dump --no-lock --quiet '*) cat "$r/data/$4-\${5#/}" ;;
+'dump --no-lock --quiet '*) exec cat "$r/data/$4-\${5#/}" ;;
 'forget --prune --quiet '*) shift 3; for id; do rm -f "$r/data/$id"*; done ;;
 *) echo "unknown command: $*" >&2; exit 1 ;;
 esac`;
