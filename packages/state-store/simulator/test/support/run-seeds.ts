@@ -11,10 +11,7 @@ import type { Test } from 'tap';
  */
 const spare = 0.03;
 
-/**
- * Runs the seeds on one worker thread and returns their reports. A run on the main thread is several times slower,
- * because tap tracks every promise there.
- */
+/** Runs the seeds on one worker thread and returns their reports. */
 export async function runSeedsInThread(seeds: readonly number[]): Promise<readonly RunReport[]> {
   const reports: RunReport[] = [];
   await runSeeds({ seeds, threads: 1, onReport: (report) => reports.push(report) });
