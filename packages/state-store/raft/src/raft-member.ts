@@ -26,7 +26,7 @@ import type { Acceptance, ConfChangeAcceptance, ProgressStatus, Raft, RaftStatus
 import type { Ready, Role, SoftState } from './ready.ts';
 import { appendDue, ownLogSynced, replicate, snapshotAt } from './replication.ts';
 import { proposeAsLeader, step } from './step.ts';
-import { tick } from './tick.ts';
+import { tick, tickHeartbeat } from './tick.ts';
 import { startTransfer } from './transfer.ts';
 
 /** Starts a member as a follower, from its saved state. Throws when that state is inconsistent. */
@@ -89,6 +89,10 @@ class RaftMember implements Raft {
 
   tick(): void {
     tick(this.#member);
+  }
+
+  tickHeartbeat(): void {
+    tickHeartbeat(this.#member);
   }
 
   step(message: Message): void {

@@ -65,6 +65,11 @@ export interface Raft {
   readonly config: Config;
   /** Advances logical time by one tick. */
   tick(): void;
+  /**
+   * Advances only a leader's heartbeat timer by one tick. A driver that calls this in place of some ticks lengthens the
+   * election timeout, and still sends every heartbeat.
+   */
+  tickHeartbeat(): void;
   /** Processes a message addressed to this member. */
   step(message: Message): void;
   /** Proposes one entry for each item of `data`; none may be empty. A follower forwards them all in one message. */

@@ -31,6 +31,11 @@ function tickLeader(member: Member): void {
     if (!isVoter(member.config, member.id)) return becomeFollower(member, { term: member.term, leader: noNode });
     if (member.limits.checkQuorum && !checkQuorum(member)) return;
   }
+  tickHeartbeat(member);
+}
+
+export function tickHeartbeat(member: Member): void {
+  if (member.role !== 'leader') return;
   member.heartbeatElapsed++;
   if (member.heartbeatElapsed < member.limits.heartbeatTimeoutTicks) return;
   member.heartbeatElapsed = 0;

@@ -167,3 +167,12 @@ t.test(
     t.end();
   },
 );
+
+t.test('tickHeartbeat() sends heartbeats, but never ends a term or begins a campaign', (t) => {
+  const [leading, following] = [leader(), solo()];
+  for (let tick = 0; tick < 100; tick++) for (const raft of [leading, following]) raft.tickHeartbeat();
+  t.equal(leading.role, 'leader');
+  t.equal(ofType(settle(leading).sent, 'heartbeat').length, 200);
+  t.strictSame(settle(following).sent, []);
+  t.end();
+});

@@ -254,6 +254,10 @@ export class ObservedRaft implements Raft {
   campaign(): void {
     this.#raft.campaign();
   }
+  tickHeartbeat(): void {
+    this.#raft.tickHeartbeat();
+  }
+
   releaseLeader(leader: NodeId): void {
     this.#raft.releaseLeader(leader);
   }
