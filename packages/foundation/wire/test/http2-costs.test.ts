@@ -236,3 +236,24 @@ t.test('a response goes on after it has filled its stream again at the moment of
     await deliver(connection, [windowUpdate(0, 100_000), windowUpdate(1, 100_000)]);
   t.same(written, [1, 2, 3]);
 });
+
+t.test('with readSliceMs, a client that keeps sending lets the event loop run between its chunks', async (t) => {
+  const [perChunk, chunks] = [500, 4];
+  const ids = streamIds(perChunk * chunks);
+  const put = (id: number): Buffer[] => [headers(id, putFields), data(id, message(Buffer.alloc(0)), Flag.END_STREAM)];
+  for (const [options, isSliced] of [
+    [{}, false],
+    [{ readSliceMs: 0 }, true],
+  ] as const) {
+    const connection = open(t, options);
+    const answered = (): number => connection.frames.filter(({ type }) => type === FrameType.DATA).length;
+    await turn();
+    const iterationEnded = turn();
+    for (let chunk = 0; chunk < chunks; chunk++) {
+      connection.send(...ids.slice(chunk * perChunk, (chunk + 1) * perChunk).flatMap(put));
+    }
+    await iterationEnded;
+    t.equal(answered(), isSliced ? perChunk : ids.length);
+    await connection.until(() => answered() === ids.length);
+  }
+});

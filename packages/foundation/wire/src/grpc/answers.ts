@@ -19,14 +19,20 @@ export const okAlone = encodeHeaderBlock([[':status', '200'], contentType, ['grp
 const maxMessageChars = 4096;
 const maxTrailersBytes = 8192;
 
+/** The latest trailers-only failure, because an overloaded server refuses many calls with one error. */
+let lastFailure: { readonly error: RpcError; readonly block: Buffer } | undefined;
+
 /**
  * Encodes the trailers of a failed call. If `alone` is true, no response headers were sent yet, so it encodes a
  * trailers-only response.
  */
 export function failureBlock(error: RpcError, { alone }: { readonly alone: boolean }): Buffer {
+  if (alone && lastFailure?.error === error) return lastFailure.block;
   const start: Field[] = alone ? [[':status', '200'], contentType] : [];
   if (error.status === StatusCode.UNIMPLEMENTED) start.push(acceptEncoding);
-  return encodeHeaderBlock([...start, ...statusFields(error), ...trailerFields(error.trailers)]);
+  const block = encodeHeaderBlock([...start, ...statusFields(error), ...trailerFields(error.trailers)]);
+  if (alone) lastFailure = { error, block };
+  return block;
 }
 
 /** Encodes the HTTP error response for a request that is not a valid gRPC call. */

@@ -7,6 +7,7 @@ import { ServerConnection } from '../http2/connection.ts';
 import { Flusher } from '../http2/flusher.ts';
 import { type ConnectionLimits, defaultLimits } from '../http2/limits.ts';
 import { SlabPool } from '../http2/output.ts';
+import { ReadSlice } from '../http2/read-slice.ts';
 import type { RequestHead } from '../http2/request-head.ts';
 import type { Application } from '../http2/requests.ts';
 import type { Http2Stream, StreamReceiver } from '../http2/stream.ts';
@@ -50,6 +51,7 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
   readonly #flusher = new Flusher(behindPromises);
   readonly #connections = new Set<Connection>();
   readonly #budget: RpcServerOptions['budget'];
+  readonly #readSlice: ReadSlice | undefined;
   readonly #admit: RpcServerOptions['admit'];
   readonly #onRequest: RpcServerOptions['onRequest'];
   readonly #looking: NodeJS.Timeout | undefined;
@@ -70,6 +72,7 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
       minPingIntervalMs: options.minPingIntervalMs ?? defaultLimits.minPingIntervalMs,
     };
     this.#budget = options.budget;
+    if (options.readSliceMs !== undefined) this.#readSlice = new ReadSlice(options.readSliceMs);
     this.#admit = options.admit;
     this.#onRequest = options.onRequest;
     const { staleMs } = options;
@@ -92,11 +95,16 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
       slabs: this.#slabs,
       flusher: this.#flusher,
       budget: this.#budget,
+      readSlice: this.#readSlice,
       onClosed: () => this.#closed(connection),
       onBug: this.#onBug,
     });
     this.#connections.add(connection);
     if (!connection.taking) this.#closed(connection);
+  }
+
+  backlogMs(): number {
+    return this.#readSlice?.backlogMs ?? 0;
   }
 
   shutDownConnections(): void {

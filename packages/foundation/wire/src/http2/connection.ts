@@ -33,6 +33,7 @@ import {
   maxStreamId,
   protocolError,
 } from './protocol.ts';
+import { type ReadSlice, fullChunkBytes } from './read-slice.ts';
 import { type Application, Requests } from './requests.ts';
 import { Sender } from './sender.ts';
 
@@ -43,6 +44,7 @@ export interface ConnectionOptions<Route> {
   readonly slabs: SlabPool;
   readonly flusher: Flusher;
   readonly budget: ClientBudget | undefined;
+  readonly readSlice: ReadSlice | undefined;
   readonly onClosed: () => void;
   /** Called with unexpected errors, which indicate a bug in the server rather than a misbehaving peer. */
   readonly onBug: (error: unknown) => void;
@@ -62,6 +64,7 @@ export class ServerConnection<Route> implements FrameTaker {
   readonly #limits: ConnectionLimits;
   readonly #onClosed: () => void;
   readonly #onBug: (error: unknown) => void;
+  readonly #readSlice: ReadSlice | undefined;
   readonly #sender: Sender;
   readonly #inbound: Inbound;
   readonly #requests: Requests<Route>;
@@ -78,6 +81,7 @@ export class ServerConnection<Route> implements FrameTaker {
     const { socket, application, limits, slabs, flusher } = options;
     this.#socket = socket;
     this.#limits = limits;
+    this.#readSlice = options.readSlice;
     this.#onClosed = options.onClosed;
     this.#onBug = options.onBug;
     const sender = new Sender({
@@ -187,14 +191,21 @@ export class ServerConnection<Route> implements FrameTaker {
   #read(chunk: Buffer): void {
     if (this.#state === 'closed') return;
     this.#inbound.keepAlive.heard();
+    const slice = chunk.length >= fullChunkBytes ? this.#readSlice : undefined;
+    const beganMs = slice ? performance.now() : 0;
     try {
       const at = this.#prefaceBytes < clientPreface.length ? this.#readPreface(chunk) : 0;
       this.#reader.read(at === 0 ? chunk : chunk.subarray(at));
       this.#requests.account(chunk.length);
+      if (slice?.spend(performance.now() - beganMs, this.#readOn) === true) this.#socket.pause();
     } catch (error) {
       this.#fail(error);
     }
   }
+
+  readonly #readOn = (): void => {
+    if (!this.#sender.congested) this.#socket.resume();
+  };
 
   #readPreface(chunk: Buffer): number {
     const from = this.#prefaceBytes;

@@ -48,6 +48,11 @@ export interface RpcServerOptions {
   ) => () => void;
   /** Counts what clients hold, and ends the calls of the slowest when it is full. Ignored by grpc-js. */
   readonly budget?: ClientBudget;
+  /**
+   * Milliseconds after which connections with more input wait for the next iteration of the event loop. Default: no
+   * limit. Ignored by grpc-js.
+   */
+  readonly readSliceMs?: number;
   /** Handles non-gRPC requests, which are otherwise rejected. Ignored by grpc-js. */
   readonly onRequest?: HttpHandler;
   /** Called with the method's path and the error whenever a handler throws something other than an RpcError. */
@@ -69,6 +74,8 @@ export interface RpcServer {
    * @param limits overrides the server's limits for this connection. Ignored by grpc-js.
    */
   accept(socket: Duplex, limits?: { readonly maxConcurrentStreams: number }): void;
+  /** Returns for how many milliseconds `readSliceMs` has kept requests unread without a break. Absent in grpc-js. */
+  backlogMs?(): number;
   /** Sends GOAWAY on the open connections, which close after their calls. Absent in grpc-js. */
   shutDownConnections?(): void;
   /** Stops accepting calls, gives the calls in progress `graceMs` to finish, and then closes all connections. */
