@@ -92,7 +92,9 @@ const tuneEverything = (version?: string): string => `
   syncBuiltinESMExports();
   Object.defineProperty(process.versions, 'v8', { value: ${JSON.stringify(version)} ?? process.versions.v8 });
   process.env.FLOTILLA_OPTIMIZE_LATE = '1';
-  for (const [name, tune] of Object.entries(await import(${JSON.stringify(engine)}))) if (/^(tuneFor|optimizeLate)/.test(name)) tune();`;
+  const tuning = await import(${JSON.stringify(engine)});
+  for (const [name, tune] of Object.entries(tuning)) if (/^(tuneFor|optimizeLate)/.test(name)) tune();
+  for (const isStarved of [true, false]) tuning.pauseOptimizerIfStarved(isStarved);`;
 
 t.test('each supported Node release recognizes all the V8 flags that Flotilla sets', async (t) => {
   const brought = ['22', '24', '26'].map((release) =>

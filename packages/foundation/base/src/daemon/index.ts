@@ -26,6 +26,7 @@ export {
   hostEnvironment,
   sizedEnvironment,
   optimizeLateIfAsked,
+  pauseOptimizerIfStarved,
   tuneForBackup,
   tuneForKubelet,
   tuneForScheduler,

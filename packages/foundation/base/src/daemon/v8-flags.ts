@@ -29,6 +29,7 @@ import { PerformanceObserver, constants, performance } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { readResourceLimits } from '../limits/cgroup-limits.ts';
 import { freeSpentBuffers } from '../net/spent-buffers.ts';
+import { type Clock, type Timer, systemClock } from '../time/clock.ts';
 
 const v8Major = Number.parseInt(process.versions.v8, 10);
 /**
@@ -79,6 +80,37 @@ export function optimizeLateIfAsked(): void {
   setFlags(v8Major < 12 ? '--interrupt-budget=1000000' : '--invocation-count-for-turbofan=45000');
 }
 
+/** The CPU time after which a starved process optimizes again. Optimizing a member's code takes about a third of it. */
+const unoptimizedCpuMs = 10_000;
+const starvation: { isStarved: boolean; mayPause: boolean; pause?: Timer | undefined } = {
+  isStarved: false,
+  mayPause: false,
+};
+
+/**
+ * Pauses V8's optimizing compilers while a store member is starved of CPU time. They would take half of its share, and
+ * repay that only after minutes. If the starvation lasts that long, they resume. It takes effect after `tuneForStore`.
+ */
+export function pauseOptimizerIfStarved(isStarved: boolean, clock: Clock = systemClock): void {
+  starvation.isStarved = isStarved;
+  if (!starvation.mayPause || isStarved === (starvation.pause !== undefined)) return;
+  const compilers = hasMaglev ? ['turbofan', 'maglev'] : ['turbofan'];
+  setFlags(...compilers.map((name) => (isStarved ? `--no-${name}` : `--${name}`)));
+  starvation.pause?.cancel();
+  const before = process.cpuUsage();
+  const resumeIfDue = (): void => {
+    const { user, system } = process.cpuUsage(before);
+    if ((user + system) / 1000 >= unoptimizedCpuMs) pauseOptimizerIfStarved(false);
+  };
+  starvation.pause = isStarved ? clock.every(unoptimizedCpuMs, resumeIfDue, { unref: true }) : undefined;
+}
+
+/** Returns true if the user has turned off a compiler, which the end of a pause would turn on again. */
+function hasDisabledCompiler(): boolean {
+  const options = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ');
+  return /--(jitless|lite.mode|no.?(opt|turbofan|maglev))\b/.test(options);
+}
+
 /** Applies the V8 settings shared by all processes that serve requests. */
 function tuneForLatency(): void {
   if (v8Major < 12) setFlags(...earlyTurbofan);
@@ -107,6 +139,8 @@ export function tuneForScheduler(): void {
  */
 export function tuneForStore(): void {
   limitSpentBuffers(freeSpentBuffers, readResourceLimits().memoryLimitBytes);
+  starvation.mayPause = !hasDisabledCompiler();
+  pauseOptimizerIfStarved(starvation.isStarved);
   if (process.env[clusterVariable] !== undefined) return tuneForServer();
   tuneForLatency();
   setFlags(`--heap-growing-percent=${growthPercent.most}`);

@@ -3,10 +3,12 @@ import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 import hooks from 'node:perf_hooks';
 import v8 from 'node:v8';
+import { createManualClock } from '@flotilla/base';
 import { override } from '../support/bench.ts';
 import t, { type Test } from 'tap';
 import type * as V8Flags from '../../dist/daemon/v8-flags.js';
 
+let loads = 0;
 const mebibyte = 1024 ** 2;
 const { NODE_PERFORMANCE_GC_MAJOR: major, NODE_PERFORMANCE_GC_MINOR: minor } = hooks.constants;
 
@@ -32,7 +34,7 @@ async function simulateV8(t: Test, version: number, env: NodeJS.ProcessEnv = {})
     return { observe: () => observers.push(callback) };
   });
   syncBuiltinESMExports();
-  const url = new URL(`../../dist/daemon/v8-flags.js?${version}`, import.meta.url);
+  const url = new URL(`../../dist/daemon/v8-flags.js?${loads++}`, import.meta.url);
   return {
     tuning: (await import(url.href)) as typeof V8Flags,
     heap,
@@ -131,3 +133,35 @@ for (const version of [12, 13])
         ...(version > 12 && { NODE_OPTIONS: options }),
       });
   });
+
+for (const [version, off, on] of [
+  [11, '--no-turbofan', '--turbofan'],
+  [13, '--no-turbofan --no-maglev', '--turbofan --maglev'],
+] as const)
+  void t.test(`a starved process pauses the optimizers of V8 ${version} for 10 s of CPU time at most`, async (t) => {
+    const { tuning, takeFlags } = await simulateV8(t, version);
+    const clock = createManualClock();
+    const used = { user: 9_000_000, system: 999_000 };
+    override(t, process, 'cpuUsage', () => used);
+    const tune = (isStarved: boolean): string => {
+      tuning.pauseOptimizerIfStarved(isStarved, clock);
+      return takeFlags();
+    };
+    t.strictSame([true, false].map(tune), ['', ''], 'flags would invalidate the code cache of a starting process');
+    tuning.tuneForStore();
+    takeFlags();
+    t.strictSame([false, true, true, false, true].map(tune), ['', off, '', on, off]);
+    await clock.advance(60_000);
+    t.equal(takeFlags(), '');
+    used.system += 1000;
+    await clock.advance(10_000);
+    t.strictSame([takeFlags(), clock.pending], [on, 0]);
+  });
+
+void t.test('starvation leaves the compilers alone if the user has turned one off', async (t) => {
+  const { tuning, takeFlags } = await simulateV8(t, 13, { NODE_OPTIONS: '--jitless' });
+  tuning.tuneForStore();
+  takeFlags();
+  for (const isStarved of [true, false]) tuning.pauseOptimizerIfStarved(isStarved);
+  t.equal(takeFlags(), '');
+});
