@@ -23,10 +23,12 @@ interface DiskOptions {
   readonly settings: StoreSettings;
   readonly clock?: Clock;
   readonly segmentBytes?: number;
+  /** Returns true while the process is starved of CPU time. Default: never. */
+  readonly isStarved?: () => boolean;
 }
 
 export function openDisk(
-  { settings, clock = systemClock, segmentBytes = defaultSegmentBytes }: DiskOptions,
+  { settings, clock = systemClock, segmentBytes = defaultSegmentBytes, isStarved = () => false }: DiskOptions,
   logger: Logger,
 ): Disk {
   const { unsafeNoFsync, dataDir, walDir = dataDir, spareLogSegments: spares } = settings;
@@ -38,7 +40,7 @@ export function openDisk(
       { directory: dataDir },
     );
   }
-  const files = createSystemFiles({ syncs });
+  const files = createSystemFiles({ syncs, isStarved });
   return {
     files: spares > 0 ? reserveSegments(files, { directory: walDir, spares, segmentBytes, clock, logger }) : files,
     openDatabase: (options) => openDiskDatabase({ ...options, syncs }),

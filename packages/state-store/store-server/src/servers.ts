@@ -40,6 +40,7 @@ import { healthHandlers } from './services/health.ts';
 import { kvHandlers } from './services/kv.ts';
 import { rejectedByLearners } from './services/learner-rules.ts';
 import { leaseHandlers } from './services/lease.ts';
+import { createLoadShedder } from './services/load-shedding.ts';
 import { localClient } from './services/local-client.ts';
 import { lockHandlers } from './services/lock.ts';
 import { maintenanceHandlers } from './services/maintenance.ts';
@@ -54,6 +55,8 @@ export interface Servers {
 }
 
 const mebibyte = 1024 * 1024;
+/** Milliseconds for which clients' requests are read before Raft's messages and timers get their turn. */
+const readSliceMs = 25;
 
 /**
  * Creates the bound on what all clients hold: a sixteenth of the process's memory limit, from 32 to 128 MiB, but room
@@ -78,6 +81,7 @@ export function createServers(
       maxReceiveBytes: maxRequestBytes + messageOverheadBytes,
       ...clientConnections,
       budget: clientBudget,
+      readSliceMs,
       onBug,
       onReceived: (bytes) => metrics.clientReceivedBytes.add(bytes),
       onSent: (bytes) => metrics.clientSentBytes.add(bytes),
@@ -112,7 +116,8 @@ export function serveClients({ member, stopping, environment, servers }: Serving
     mounted.add(table, admitted);
     tables.push(table);
   };
-  add(kvService, kvHandlers(member), kvGuards);
+  const shed = createLoadShedder(member.proposals, environment.clock, () => servers.client.backlogMs?.() ?? 0);
+  add(kvService, kvHandlers(member, shed), kvGuards);
   add(watchService, watchHandlers(member, environment.clock));
   add(leaseService, leaseHandlers(member, environment), leaseGuards);
   add(clusterService, clusterHandlers(member, environment), clusterGuards);

@@ -79,7 +79,12 @@ function warnAboutSettings({ featureGates, idleFlags, exposedUrls }: StoreOption
  */
 export async function startStore(given: StoreOptions): Promise<Store> {
   const { logger = silentLogger } = given;
-  const options = { ...openDisk(given, logger), ...given };
+  let isStarved = false;
+  const onStarved = (isNow: boolean): void => {
+    isStarved = isNow;
+    given.onStarved?.(isNow);
+  };
+  const options = { ...openDisk({ ...given, isStarved: () => isStarved }, logger), ...given, onStarved };
   warnAboutSettings(options.settings, logger);
   const { extensiveMetrics, featureGates, slowRequests } = options.settings;
   const slow = { ...slowRequests, warn: limitedWarnings(logger, systemClock) };

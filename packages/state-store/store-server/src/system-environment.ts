@@ -51,6 +51,8 @@ export interface StoreOptions {
   readonly peerListeners?: readonly Server[];
   /** Injects partitions: no traffic passes between this member and a peer while this returns true for the peer's id. */
   readonly isCutOff?: ((peer: bigint) => boolean) | undefined;
+  /** Called when the process begins or ceases to be starved of CPU time. */
+  readonly onStarved?: (isStarved: boolean) => void;
 }
 
 export function createSystemEnvironment(
@@ -64,7 +66,7 @@ export function createSystemEnvironment(
   },
 ): MemberEnvironment {
   const { settings, logger = silentLogger, openDatabase, openStateDirectory, segmentBytes, isCutOff } = options;
-  const { clock = systemClock, randomness = systemRandomness, files } = options;
+  const { clock = systemClock, randomness = systemRandomness, files, onStarved } = options;
   const { metrics, clientBudget, servers, callerTls, onFailure } = given;
   const { clusterId, self } = settings.membership;
   const environment: MemberEnvironment = {
@@ -76,6 +78,10 @@ export function createSystemEnvironment(
     clientBudget,
     onFailure,
     diskSpace: createDiskSpaceCheck(settings.dataDir),
+    cpuMs() {
+      const { user, system } = process.cpuUsage();
+      return (user + system) / 1000;
+    },
     endOfIteration: atIterationEnd,
     soon: withoutBatching,
     startTransport(receiver: PeerReceiver) {
@@ -103,6 +109,7 @@ export function createSystemEnvironment(
   return {
     ...environment,
     ...(isCutOff && { startTransport: withPartitions((receiver) => environment.startTransport(receiver), isCutOff) }),
+    ...(onStarved && { onStarved }),
     ...(openDatabase && { openDatabase }),
     ...(openStateDirectory && { openStateDirectory }),
     ...(segmentBytes !== undefined && { segmentBytes }),

@@ -18,7 +18,7 @@ import { type StoreOptionValues, storeOptionTable, protectiveFlags } from '../co
 import { storeSettings } from '../config/options.ts';
 import { serverVersion } from '../cluster/version.ts';
 import { startStore } from '../store.ts';
-import { type Daemon, type DaemonContext, tuneForStore } from '@flotilla/base/daemon';
+import { type Daemon, type DaemonContext, pauseOptimizerIfStarved, tuneForStore } from '@flotilla/base/daemon';
 import { openLogOutputs } from './log-outputs.ts';
 import { listenForPartitions, partitionRequest } from './partition.ts';
 
@@ -53,9 +53,8 @@ export const store: Daemon<typeof table> = {
     if (replaced.length > 0) logger.warn('--config-file replaces these flags and their variables', { flags: replaced });
     const partitions = allowsPartitions ? listenForPartitions(systemClock, logger) : undefined;
     const cleanup = [() => partitions?.close(), closeLog];
-    const member = await startStore({ settings, logger, isCutOff: partitions?.isCutOff }).catch((error: unknown) =>
-      endAfter(error, cleanup),
-    );
+    const options = { settings, logger, isCutOff: partitions?.isCutOff, onStarved: pauseOptimizerIfStarved };
+    const member = await startStore(options).catch((error: unknown) => endAfter(error, cleanup));
     return { ...member, close: () => endAll([() => member.close(), ...cleanup]) };
   },
   tuneProcess: tuneForStore,

@@ -11,6 +11,8 @@
  * leader, a member backs off: it allows each election the time of several syncs, and suspends Raft's own election
  * timeout meanwhile.
  *
+ * A starved member lengthens these delays, because every message of an election waits for two stalled processes.
+ *
  * Once an election has begun, this module starts no campaign while the member is writing to its log. The write may hold
  * a vote that is about to elect a leader. A new term would depose that leader, and fail its clients' writes.
  */
@@ -29,6 +31,8 @@ const firstSpreadMs = 50;
 const maxSpreadMs = 400;
 /** Milliseconds to wait before campaigning after seeing a new term, so that the election of that term can finish. */
 const electionMs = 100;
+/** Milliseconds that an election may take longer for each unit by which a starved member's slowdown exceeds 1. */
+const starvedElectionMs = 400;
 const termsUntilBackoff = 3;
 /**
  * The backoff between elections assumes that another member's disk sync takes this many milliseconds. The value doubles
@@ -50,6 +54,8 @@ export interface CampaigningOptions {
   readonly lastWriteMs: () => number;
   /** Returns true while a write to this member's log is in progress. */
   readonly isWriting: () => boolean;
+  /** Returns the factor by which starvation lengthens time limits. Default: 1. */
+  readonly slowdown?: () => number;
   /** Schedules an iteration of the Raft driver's loop. */
   readonly schedule: () => void;
 }
@@ -115,10 +121,11 @@ export class Campaigning {
     const mayDisturb = isNewTerm && (raft.role === 'candidate' || this.#leaderlessTerms >= termsUntilBackoff);
     if (this.#timer || this.#stopped || !(mayDisturb || this.#quorumConnected())) return;
     if (isNewTerm) this.#leaderlessTerms++;
-    const least = isNewTerm ? electionMs + this.#backoffMs() : minDelayMs;
+    const slowdown = this.#options.slowdown?.() ?? 1;
+    const least = isNewTerm ? electionMs + starvedElectionMs * (slowdown - 1) + this.#backoffMs() : minDelayMs;
     this.#term = raft.term;
     // A single voter has no rival, so it needs no delay.
-    const delayMs = this.#voters().length === 1 ? 0 : least + this.#delayMs(randomness.next());
+    const delayMs = this.#voters().length === 1 ? 0 : least + slowdown * this.#delayMs(randomness.next());
     this.#campaignAfter(delayMs);
   }
 

@@ -16,6 +16,8 @@ export interface HandoverOptions {
   readonly checkpoints: Pick<LeaseCheckpoints, 'lowerAll'>;
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
+  /** Returns the factor by which starvation lengthens time limits. */
+  readonly slowdown: () => number;
   readonly connected: (id: NodeId) => boolean;
   /** Schedules an iteration of the Raft driver's loop. */
   readonly schedule: () => void;
@@ -75,12 +77,12 @@ export class Handover {
 
   /**
    * Transfers leadership if a log write has been stalled for an election timeout. A disk that is always slow is allowed
-   * more time.
+   * more time, and so is a starved process.
    */
   considerDisk(): void {
-    const { raft, leadership, writer, electionTimeoutMs, schedule } = this.#options;
+    const { raft, leadership, writer, electionTimeoutMs, slowdown, schedule } = this.#options;
     const allowanceMs = writer.lastWriteMs < slowWriteMs ? 0 : 4 * Math.min(writer.lastWriteMs, electionTimeoutMs);
-    if (!leadership.leads || writer.outstandingMs < electionTimeoutMs + allowanceMs) return;
+    if (!leadership.leads || writer.outstandingMs < slowdown() * electionTimeoutMs + allowanceMs) return;
     const successor = this.#mostCaughtUp();
     if (successor === noNode || raft.status().transferee !== noNode) return;
     raft.transferLeadership(successor);

@@ -12,6 +12,7 @@ export interface LogWriterOptions {
   readonly clock: Clock;
   /** Whether a short write may block the member's event loop. */
   readonly mayBlock: () => boolean;
+  readonly isStarved: () => boolean;
   /** Replaces the applied state with a received snapshot. */
   readonly install: (snapshot: SnapshotMeta) => Promise<void>;
   readonly onSynced: (ready: Ready) => void;
@@ -77,10 +78,10 @@ export class LogWriter {
     if (snapshot) return this.#install(snapshot, { entries, hardState });
     if (entries.length === 0 && !hardState) return undefined;
     // A batch of one entry suggests a single client. The member then has nothing else to do, so it may write
-    // synchronously and block the event loop.
-    const { log, mayBlock } = this.#options;
+    // synchronously and block the event loop. A starved member would wait for a CPU twice more if it used the thread.
+    const { log, mayBlock, isStarved } = this.#options;
     const batch = { hardState, entries };
-    return entries.length === 1 && mayBlock() ? log.appendNow(batch) : log.append(batch);
+    return (entries.length === 1 || isStarved()) && mayBlock() ? log.appendNow(batch) : log.append(batch);
   }
 
   async #install(snapshot: SnapshotMeta, { entries, hardState }: Pick<Ready, 'entries' | 'hardState'>): Promise<void> {

@@ -74,6 +74,8 @@ export class Proposals {
   #queuedBytes = 0;
   readonly #sent = new InFlightMap<number, Pending>();
   #failed = 0;
+  /** Caches `oldestMs` until a proposal ends, because finding a Map's first entry is slow after many deletions. */
+  #oldestMs: number | undefined;
 
   constructor(options: ProposalsOptions) {
     this.#options = options;
@@ -89,6 +91,13 @@ export class Proposals {
   /** Total number of failed proposals. */
   get failedCount(): number {
     return this.#failed;
+  }
+
+  /** The monotonic time at which the oldest pending proposal was submitted, or undefined if none is pending. */
+  get oldestMs(): number | undefined {
+    if (this.#oldestMs !== undefined) return this.#oldestMs;
+    const [oldest = this.#queue[0]] = this.#sent.values();
+    return (this.#oldestMs = oldest?.startedMs);
   }
 
   /**
@@ -169,6 +178,7 @@ export class Proposals {
     const pending = this.#sent.get(requestId);
     if (!pending) return;
     this.#sent.delete(requestId);
+    this.#oldestMs = undefined;
     this.#measure(pending, true);
     pending.resolve(outcome);
   }
@@ -197,9 +207,11 @@ export class Proposals {
   /**
    * Fails the proposals that have timed out. The sent and the queued proposals are in arrival order, so each scan stops
    * at the first one that has not timed out.
+   * @param slowdown the factor by which starvation lengthens the timeout
    */
-  expire(nowMs: number): void {
-    const { requestTimeoutMs, timeoutReason } = this.#options;
+  expire(nowMs: number, slowdown = 1): void {
+    const { timeoutReason } = this.#options;
+    const requestTimeoutMs = slowdown * this.#options.requestTimeoutMs;
     for (const pending of this.#sent.values()) {
       if (pending.startedMs + requestTimeoutMs > nowMs) break;
       this.#sent.delete(pending.counter);
@@ -225,6 +237,7 @@ export class Proposals {
 
   #reject(pending: Pending, code: StoreErrorCode): void {
     this.#failed++;
+    this.#oldestMs = undefined;
     this.#measure(pending, false);
     pending.reject(toRpcError(code));
   }

@@ -136,12 +136,15 @@ export class Reads {
     this.#options.schedule();
   }
 
-  /** Fails the reads that have timed out, and retries a ReadIndex round that has had no response. */
-  expire(nowMs: number): void {
-    const { requestTimeoutMs } = this.#options;
+  /**
+   * Fails the reads that have timed out, and retries a ReadIndex round that has had no response.
+   * @param slowdown the factor by which starvation lengthens both timeouts
+   */
+  expire(nowMs: number, slowdown = 1): void {
+    const requestTimeoutMs = slowdown * this.#options.requestTimeoutMs;
     const late = (reader: Reader | undefined): boolean =>
       reader !== undefined && reader.startedMs + requestTimeoutMs <= nowMs;
-    if (this.#round && this.#round.sentMs + roundTimeoutMs <= nowMs) this.#abandonRound();
+    if (this.#round && this.#round.sentMs + slowdown * roundTimeoutMs <= nowMs) this.#abandonRound();
     if (late(this.#waiting[0])) {
       this.#slowRounds++;
       for (const reader of this.#waiting.filter(late)) reader.reject(toRpcError('timeout'));

@@ -2,7 +2,7 @@
  * Drives Raft's ticks from the monotonic clock. When the timer fires late (the event loop stalled or the process was
  * paused), pending socket input is delivered first, and the missed ticks follow. A leader gets all missed ticks. A
  * follower gets at most one tick less than the election timeout, because the leader's silence may be this process's own
- * fault.
+ * fault. While the process is starved, only a fraction of the ticks counts toward the election timeout.
  *
  * An idle member wakes as rarely as possible. A follower in contact with its leader counts ticks only when a heartbeat
  * arrives. Its timer is set for the last tick before an election may begin, and from then on fires on every tick, so
@@ -11,12 +11,17 @@
  */
 import type { Clock, Timer } from '@flotilla/base';
 import type { Raft } from '@flotilla/raft';
+import type { Starvation } from './starvation.ts';
+
+/** Maximum number of ticks between two wakeups of a starved leader. */
+const maxStarvedTicks = 3;
 
 export interface TickingOptions {
   readonly clock: Clock;
   readonly raft: Raft;
   readonly tickMs: number;
   readonly electionTicks: number;
+  readonly starvation: Pick<Starvation, 'slowdown' | 'suspect'>;
   /** Runs `callback` after the event loop has polled the sockets. */
   readonly afterPoll: (callback: () => void) => void;
   /** Called when a leader sends its heartbeats more than two heartbeat intervals after the previous ones. */
@@ -42,15 +47,31 @@ export interface Ticking {
 }
 
 export function startTicking(options: TickingOptions): Ticking {
-  const { clock, raft, tickMs, electionTicks, afterPoll, onTick, onLateHeartbeats } = options;
+  const { clock, raft, tickMs, electionTicks, starvation, afterPoll, onTick, onLateHeartbeats } = options;
   let countedMs = clock.monotonicMs();
   /** The time of the last heartbeat that this member sent as leader. */
   let heartbeatMs: number | undefined;
   let timer: Timer | undefined;
   /** The monotonic time by which ticks must next be counted, unless a heartbeat postpones it. */
   let dueMs = countedMs;
+  /** The time of the last heartbeat from the current leader. */
+  let heardMs: number | undefined;
+  /** The fraction of a tick that has passed at a starved member's slower pace. */
+  let partialTick = 0;
   let stopped = false;
 
+  const tickUsually = (passed: number): void => {
+    const due = raft.role === 'leader' ? passed : Math.min(passed, electionTicks - 1);
+    for (let i = 0; i < due; i++) raft.tick();
+  };
+  // A starved leader is limited like a follower, or it would check its quorum twice without a chance of a response.
+  const tickSlowly = (passed: number): void => {
+    partialTick += passed / starvation.slowdown();
+    const due = Math.min(Math.floor(partialTick), electionTicks - 1);
+    partialTick %= 1;
+    for (let i = 0; i < due; i++) raft.tick();
+    if (due === 0) raft.tickHeartbeat();
+  };
   const count = (): void => {
     const nowMs = clock.monotonicMs();
     const passed = Math.floor((nowMs - countedMs) / tickMs);
@@ -58,15 +79,16 @@ export function startTicking(options: TickingOptions): Ticking {
     if (raft.role === 'leader' && heartbeatMs !== undefined && nowMs - heartbeatMs > 2 * tickMs) onLateHeartbeats();
     heartbeatMs = raft.role === 'leader' ? nowMs : undefined;
     countedMs += passed * tickMs;
-    const due = raft.role === 'leader' ? passed : Math.min(passed, electionTicks - 1);
-    if (options.isResting?.() !== true) for (let i = 0; i < due; i++) raft.tick();
+    const tick = starvation.slowdown() > 1 ? tickSlowly : tickUsually;
+    if (options.isResting?.() !== true) tick(passed);
     onTick();
   };
   const countAndWait = (): void => {
     // A heartbeat may have arrived during the poll phase, and started a new timer.
     if (stopped || timer) return;
     count();
-    waitFor(1);
+    // A starved member saves CPU time by waking at every second or third tick, since it stalls for that long anyway.
+    waitFor(Math.max(1, Math.floor(Math.min(starvation.slowdown() / 2, electionTicks / 3, maxStarvedTicks))));
   };
   const waitFor = (ticks: number): void => {
     dueMs = countedMs + ticks * tickMs;
@@ -78,6 +100,7 @@ export function startTicking(options: TickingOptions): Ticking {
   const ring = (): void => {
     timer = undefined;
     const lateMs = clock.monotonicMs() - dueMs;
+    starvation.suspect(lateMs);
     if (lateMs < 0) timer = startTimer();
     else if (lateMs < tickMs) countAndWait();
     else afterPoll(countAndWait);
@@ -86,11 +109,15 @@ export function startTicking(options: TickingOptions): Ticking {
   return {
     heard() {
       if (stopped || raft.role === 'leader') return;
+      const nowMs = clock.monotonicMs();
+      starvation.suspect(nowMs - (heardMs ?? nowMs) - tickMs);
+      heardMs = nowMs;
       count();
       waitFor(electionTicks - 1);
     },
     leaderChanged() {
       if (stopped) return;
+      heardMs = undefined;
       timer?.cancel();
       timer = undefined;
       waitFor(1);

@@ -16,15 +16,26 @@ const hungMs = 10;
 export class DiskLatency {
   #toProve = provingWrites;
   #averageMs = fastMs;
+  #stallsInARow = provingWrites;
+  readonly #isStarved: () => boolean;
 
-  /** True if the recent writes were fast on average and none of them stalled. */
+  constructor(isStarved: () => boolean = () => false) {
+    this.#isStarved = isStarved;
+  }
+
+  /**
+   * True if the recent writes were fast on average and none of them stalled. A starved process also measures its waits
+   * for a CPU, so there one recent write without a stall is enough.
+   */
   get fast(): boolean {
+    if (this.#isStarved()) return this.#stallsInARow < provingWrites;
     return this.#toProve === 0 && this.#averageMs <= fastMs;
   }
 
   /** Records the duration of a write and its sync. */
   took(durationMs: number): void {
     this.#averageMs += (durationMs - this.#averageMs) / provingWrites;
+    this.#stallsInARow = durationMs >= hungMs ? this.#stallsInARow + 1 : 0;
     if (durationMs >= hungMs) this.#toProve = provingWrites;
     else if (this.#toProve > 0) this.#toProve--;
   }

@@ -22,14 +22,16 @@ export interface SystemFilesOptions {
   readonly thread?: URL;
   /** If false, nothing is synced, despite the guarantees of `Files` (see `disk.ts`). Default: true. */
   readonly syncs?: boolean;
+  /** Returns true while the process is starved of CPU time, which makes most writes seem slow. Default: never. */
+  readonly isStarved?: () => boolean;
 }
 
 /** Returns a `Files` for the real disk. Its dedicated thread exits when the last open file is closed. */
 export function createSystemFiles(options: SystemFilesOptions = {}): Files {
   // `file-thread.js` is in the same directory as this module, both in the source tree and in the bundle.
-  const { thread = new URL('./file-thread.js', import.meta.url), syncs = true } = options;
+  const { thread = new URL('./file-thread.js', import.meta.url), syncs = true, isStarved = () => false } = options;
   const requests = new FileRequests(thread);
-  const pace = new DiskLatency();
+  const pace = new DiskLatency(isStarved);
   return {
     async makeDirectory(path) {
       mkdirSync(path, { recursive: true, mode: 0o700 });

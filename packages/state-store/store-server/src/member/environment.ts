@@ -32,6 +32,10 @@ export interface MemberEnvironment {
   readonly createRaft?: (options: RaftOptions) => Raft;
   /** The free space of the disk with the data directory. Default: always enough. */
   readonly diskSpace?: DiskSpace;
+  /** Returns the CPU time that the process has used, in milliseconds. Default: none. */
+  readonly cpuMs?: () => number;
+  /** Called when the process begins or ceases to be starved of CPU time. */
+  readonly onStarved?: (isStarved: boolean) => void;
   /** Runs `callback` at the end of this iteration of the event loop. */
   readonly endOfIteration: (callback: () => void) => void;
   /** Runs `callback` as soon as the current callback has returned. */

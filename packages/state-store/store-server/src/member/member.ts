@@ -170,19 +170,20 @@ function followLeadership(
 
 function tick({ settings, environment, raft }: MemberCore, parts: MemberParts): Ticking {
   const { clock } = environment;
-  const { proposals, reads, leases, handover, campaigning, admission, departure, driver } = parts;
+  const { proposals, reads, leases, handover, campaigning, starvation, admission, departure, driver } = parts;
   return startTicking({
     clock,
     raft,
     tickMs: settings.heartbeatMs,
     electionTicks: settings.electionTicks,
+    starvation,
     afterPoll: environment.endOfIteration,
     onLateHeartbeats: () => environment.metrics.heartbeatFailures.add(parts.peerList.others.length),
     isResting: () => !admission.isAdmitted || campaigning.isBackingOff,
     onTick() {
       const nowMs = clock.monotonicMs();
-      proposals.expire(nowMs);
-      reads.expire(nowMs);
+      proposals.expire(nowMs, starvation.slowdown());
+      reads.expire(nowMs, starvation.slowdown());
       leases.look(nowMs);
       handover.considerDisk();
       // A sole voter needs no link to win an election, so nothing else would keep it from serving.
@@ -220,6 +221,7 @@ async function stop({ machine, log, heldState, failure }: MemberCore, parts: Mem
   log.giveUpWaiting();
   heldState.release();
   parts.campaigning.stop();
+  parts.starvation.stop();
   parts.leases.stop();
   parts.peerList.stop();
   parts.reconfiguration.failAll('serverStopped');

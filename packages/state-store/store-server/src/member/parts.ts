@@ -24,6 +24,7 @@ import { ReconfigurationRules } from '../driver/reconfiguration-rules.ts';
 import { Reconfiguration } from '../driver/reconfiguration.ts';
 import { SnapshotReceiver, SnapshotSender } from '../driver/snapshots.ts';
 import { SpaceQuota } from '../driver/space-quota.ts';
+import { Starvation } from '../driver/starvation.ts';
 import type { StateMachine } from '../driver/state-machine.ts';
 import { Admission } from '../identity/admission.ts';
 import type { IdentityFile } from '../identity/identity-file.ts';
@@ -66,6 +67,7 @@ export interface MemberParts {
   readonly leases: Leases;
   readonly corruption: CorruptionChecks;
   readonly campaigning: Campaigning;
+  readonly starvation: Starvation;
   readonly compaction: Compaction;
   readonly backPressure: BackPressure;
   readonly applier: Applier;
@@ -100,11 +102,13 @@ export function createParts(core: MemberCore): MemberParts {
   const connected = (id: NodeId): boolean => transport.connected(id);
   const lastWriteMs = (): number => parts.writer.lastWriteMs;
   const isWriting = (): boolean => parts.writer.busy;
-  const campaigning = new Campaigning({ raft, clock, randomness, connected, lastWriteMs, isWriting, schedule });
+  const tickMs = settings.heartbeatMs;
+  const starvation = new Starvation({ ...environment, tickMs, electionTimeoutMs });
+  const { slowdown } = starvation;
+  const campaigning = new Campaigning({ ...environment, raft, connected, lastWriteMs, isWriting, slowdown, schedule });
   const reasonOf = (startedMs: number) => timeoutReason({ startedMs, leadership, electionTimeoutMs, self, connected });
   const waits = { schedule, requestTimeoutMs, timeoutReason: reasonOf };
   const { proposals, reads } = createRequests(core, { ...waits, hurry });
-  const tickMs = settings.heartbeatMs;
   const around = {
     clock,
     randomness,
@@ -125,8 +129,8 @@ export function createParts(core: MemberCore): MemberParts {
   const compaction = createCompaction(core, () => snapshotSender.needsLog());
   const snapshotSender: SnapshotSender = new SnapshotSender({ ...shared, compaction });
   const applier = createApplier(core, { proposals, reconfiguration, reads, peerList, leases, compaction });
-  const writer = createWriter(core, { driver, applier, compaction, peerList, snapshotReceiver });
-  const handover = new Handover({ ...shared, writer, checkpoints, connected });
+  const writer = createWriter(core, { driver, applier, compaction, peerList, snapshotReceiver, starvation });
+  const handover = new Handover({ ...shared, writer, checkpoints, connected, slowdown });
   const parts: MemberParts = {
     driver,
     transport,
@@ -141,6 +145,7 @@ export function createParts(core: MemberCore): MemberParts {
     leases,
     corruption,
     campaigning,
+    starvation,
     compaction,
     backPressure: new BackPressure({ ...shared, backlog: () => compaction.backlog() }),
     applier,
@@ -294,15 +299,16 @@ function createApplier(
 
 function createWriter(
   { environment, log, machine, raft, failure }: MemberCore,
-  parts: Pick<MemberParts, 'driver' | 'applier' | 'compaction' | 'peerList' | 'snapshotReceiver'>,
+  parts: Pick<MemberParts, 'driver' | 'applier' | 'compaction' | 'peerList' | 'snapshotReceiver' | 'starvation'>,
 ): LogWriter {
-  const { driver, applier, compaction, peerList, snapshotReceiver } = parts;
+  const { driver, applier, compaction, peerList, snapshotReceiver, starvation } = parts;
   return new LogWriter({
     log,
     clock: environment.clock,
     // Only a follower may write synchronously, because a stall then delays only its own clients. A leader whose disk
     // stalls must still be able to transfer leadership.
     mayBlock: () => raft.role === 'follower',
+    isStarved: starvation.isStarved,
     async install(snapshot) {
       await snapshotReceiver.install(snapshot);
       const { config } = machine.store.membership;

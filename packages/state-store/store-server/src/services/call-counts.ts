@@ -23,8 +23,10 @@ export function countCalls(method: Method, metrics: StoreMetrics): CallObserver 
   const [, service = '', name = ''] = method.path.split('/');
   const labels = [grpcTypes[method.kind], service, name] as const;
   const started = metrics.grpcStarted.with(...labels);
-  const handled = (code: string): Tally => metrics.grpcHandled.with(...labels, code);
-  const ok = handled('OK');
+  const tallies: Tally[] = [];
+  const handled = (status: StatusCode): Tally =>
+    (tallies[status] ??= metrics.grpcHandled.with(...labels, codeNames.get(status) ?? 'Unknown'));
+  const ok = handled(StatusCode.OK);
   const handlingSeconds = metrics.grpcHandlingSeconds?.with(...labels);
   const received = metrics.grpcReceived.with(...labels);
   const sent = metrics.grpcSent.with(...labels);
@@ -40,7 +42,7 @@ export function countCalls(method: Method, metrics: StoreMetrics): CallObserver 
     sent: (count) => sent.add(count),
     ended(status, startedMs) {
       if (startedMs !== undefined) handlingSeconds?.observe((performance.now() - startedMs) / 1000);
-      if (status !== StatusCode.OK) return handled(codeNames.get(status) ?? 'Unknown').add(1);
+      if (status !== StatusCode.OK) return handled(status).add(1);
       ok.add(1);
       if (method.kind === 'unary') sent.add(1);
     },

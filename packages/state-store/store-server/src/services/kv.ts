@@ -30,6 +30,7 @@ import {
 } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import { createAnswerer } from './answers.ts';
+import type { LoadShedder } from './load-shedding.ts';
 import { rangeStream } from './range-stream.ts';
 import { requireLeader } from './require-leader.ts';
 import { createHeaderEncoder, createHeaderMaker, requireAnswer } from './response-header.ts';
@@ -40,7 +41,7 @@ import { createHeaderEncoder, createHeaderMaker, requireAnswer } from './respons
  */
 const maxComparedKeys = 5_000_000;
 
-export function kvHandlers(member: Member): Handlers<typeof kvService> {
+export function kvHandlers(member: Member, shed: LoadShedder = () => undefined): Handlers<typeof kvService> {
   const header = createHeaderMaker(member);
   const { maxTxnOps } = member.settings;
   const { requests: durations } = member.metrics;
@@ -99,17 +100,19 @@ export function kvHandlers(member: Member): Handlers<typeof kvService> {
     Put(request, context) {
       requireLeader(member, context);
       reject(checkPut(request));
-      return write('put', context);
+      return shed() ?? write('put', context);
     },
     DeleteRange(request, context) {
       requireLeader(member, context);
       reject(checkDeleteRange(request));
-      return write('deleteRange', context);
+      return shed() ?? write('deleteRange', context);
     },
     async Txn(request, context) {
       requireLeader(member, context);
       reject(checkTxn(request, maxTxnOps));
       if (!isReadOnlyTxn(request)) {
+        const refusal = shed();
+        if (refusal) return await refusal;
         rejectCostlyCompares(request);
         return await write('txn', context);
       }

@@ -7,7 +7,7 @@ import { type Message, type NodeId, createRaft, noNode } from '@flotilla/raft';
 const voters = [1n, 2n, 3n];
 
 /** Creates a voter that has just started and can reach the given members. */
-function start(id: NodeId, reachable: readonly NodeId[]) {
+function start(id: NodeId, reachable: readonly NodeId[], slowdown = 1) {
   const clock = createManualClock();
   const randomness = seededRandomness(Number(id));
   const config = { voters, votersOutgoing: [], learners: [] };
@@ -21,6 +21,7 @@ function start(id: NodeId, reachable: readonly NodeId[]) {
     connected,
     lastWriteMs: () => 0,
     isWriting: () => disk.isWriting,
+    slowdown: () => slowdown,
     schedule: () => undefined,
   });
   campaigning.consider();
@@ -196,3 +197,11 @@ for (const [syncMs, boundSeconds] of [
     }
   });
 }
+
+t.test('a starved voter leaves more time to the election of a new term', async (t) => {
+  const { raft, campaigning, asksAfter } = start(1n, [2n, 3n], 10);
+  raft.step({ type: 'vote', from: 2n, to: 1n, term: 1, lastIndex: 0, lastTerm: 0, transfer: false });
+  campaigning.consider();
+  t.equal(await asksAfter(3700), false);
+  t.equal(await asksAfter(100), true);
+});

@@ -8,7 +8,7 @@ const tickMs = 100;
 const electionTicks = 5;
 
 /** Starts ticking for a fake Raft core that only records the time of each tick. */
-function startMember(role: 'leader' | 'follower') {
+function startMember(role: 'leader' | 'follower', slowdown = 1, timeoutTicks = electionTicks) {
   const manual = createManualClock();
   let wakeUps = 0;
   const delaysMs: number[] = [];
@@ -23,17 +23,24 @@ function startMember(role: 'leader' | 'follower') {
     },
   };
   const ticksAtMs: number[] = [];
-  const raft = { role, tick: () => void ticksAtMs.push(manual.monotonicMs()) };
+  const suspectedMs: number[] = [];
+  const raft = {
+    role,
+    heartbeatTicks: 0,
+    tick: () => void ticksAtMs.push(manual.monotonicMs()),
+    tickHeartbeat: () => void raft.heartbeatTicks++,
+  };
   const ticking = startTicking({
     clock,
     raft: raft as unknown as Raft,
     tickMs,
-    electionTicks,
+    electionTicks: timeoutTicks,
+    starvation: { slowdown: () => slowdown, suspect: (lateMs) => void suspectedMs.push(lateMs) },
     afterPoll: (callback) => callback(),
     onLateHeartbeats: () => undefined,
     onTick: () => undefined,
   });
-  return { clock: manual, raft, ticking, ticksAtMs, delaysMs, wakeUps: () => wakeUps };
+  return { clock: manual, raft, ticking, ticksAtMs, delaysMs, suspectedMs, wakeUps: () => wakeUps };
 }
 
 t.test(
@@ -91,3 +98,30 @@ t.test(
     ticking.stop();
   },
 );
+
+t.test('a starved leader sends every heartbeat, but counts only a fraction of the ticks', async (t) => {
+  const { clock, raft, ticking, ticksAtMs } = startMember('leader', 2);
+  await clock.advance(20 * tickMs + 1);
+  t.strictSame([ticksAtMs.length, raft.heartbeatTicks], [10, 10]);
+  ticking.stop();
+});
+
+t.test('a leader that is starved the most sends a heartbeat at every third tick', async (t) => {
+  const { clock, raft, ticking, ticksAtMs } = startMember('leader', 10, 10);
+  await clock.advance(31 * tickMs + 1);
+  t.strictSame([ticksAtMs.length, raft.heartbeatTicks], [3, 8]);
+  ticking.stop();
+});
+
+t.test('a follower reports how late each heartbeat of one leader is', async (t) => {
+  const { clock, ticking, suspectedMs } = startMember('follower');
+  ticking.heard();
+  await clock.advance(3 * tickMs);
+  ticking.heard();
+  t.equal(suspectedMs.at(-1), 2 * tickMs);
+  ticking.leaderChanged();
+  await clock.advance(3 * tickMs);
+  ticking.heard();
+  t.equal(suspectedMs.at(-1), -tickMs, 'the first heartbeat of a leader is never late');
+  ticking.stop();
+});

@@ -33,3 +33,15 @@ t.test('DiskLatency does not report a fast disk while the average write takes 4 
   t.equal(paceAfter(...times(200, 4)).fast, false);
   t.equal(paceAfter(...times(200, 4), ...times(40, 0.2)).fast, true);
 });
+
+t.test(
+  'in a starved process, DiskLatency reports a fast disk if one of the last 16 writes did not stall',
+  async (t) => {
+    const pace = new DiskLatency(() => true);
+    t.equal(pace.fast, false);
+    for (const durationMs of [9, ...times(15, 300)]) pace.took(durationMs);
+    t.equal(pace.fast, true);
+    pace.took(10);
+    t.equal(pace.fast, false);
+  },
+);

@@ -5,6 +5,7 @@ import { systemRandomness } from '@flotilla/base';
 import { createTestClock } from '@flotilla/mvcc/test/support/test-clock';
 import { mebibyte, testBoundaries } from '@flotilla/base/test/support/boundaries';
 import { Reads } from '../../dist/driver/reads.js';
+import { createLoadShedder } from '../../dist/services/load-shedding.js';
 
 function begin({ maxRequestBytes = 1000 } = {}) {
   const state = { applyLag: 0, hasSpace: true, nowMs: 0 };
@@ -145,4 +146,60 @@ testBoundaries(t, {
     },
     refusal: busy,
   },
+});
+
+t.test('a starved member waits longer for a proposal', async (t) => {
+  const { proposals, clock, submit } = begin();
+  const waiting = submit();
+  proposals.expire(clock.monotonicMs() + 20_999, 3);
+  t.equal(proposals.pendingCount, 1);
+  proposals.expire(clock.monotonicMs() + 21_000, 3);
+  await t.rejects(waiting, { status: 4 });
+});
+
+t.test('a starved member serves a read whose ReadIndex round takes more than 500 ms', async (t) => {
+  const { reads, startRound } = beginReads();
+  const read = reads.confirm();
+  const context = startRound();
+  reads.expire(1499, 3);
+  reads.confirmedAt(context, 0);
+  reads.failAll('serverStopped');
+  await t.resolves(read);
+});
+
+function beginShedding() {
+  const { proposals, clock, submit } = begin();
+  const input = { backlogMs: 0 };
+  const shed = createLoadShedder(proposals, clock, () => input.backlogMs);
+  const queue = (count: number): void => {
+    for (let i = 0; i < count; i++) submit().catch(() => undefined);
+  };
+  return { proposals, clock, input, shed, queue };
+}
+
+t.test('writes are refused once 1,000 proposals are pending and the oldest has waited for over 1.5 s', async (t) => {
+  const { proposals, clock, shed, queue } = beginShedding();
+  queue(20_000);
+  clock.advance(1500);
+  t.equal(shed(), undefined, 'a burst is queued');
+  clock.advance(1);
+  await t.rejects(shed(), tooMany);
+  proposals.failAll('serverStopped');
+  queue(999);
+  clock.advance(500);
+  t.equal(shed(), undefined, 'a few proposals may wait for long');
+  queue(1);
+  await t.rejects(shed(), tooMany, 'just after a refusal, a shorter wait is too long');
+  proposals.failAll('serverStopped');
+  queue(1000);
+  t.equal(shed(), undefined, 'the proposals that have ended do not count');
+  clock.advance(1500);
+  t.equal(shed(), undefined, 'after a time without refusals, a burst is queued again');
+});
+
+t.test('the time for which requests have stayed unread counts as waiting', async (t) => {
+  const { input, shed, queue } = beginShedding();
+  queue(1000);
+  input.backlogMs = 1501;
+  await t.rejects(shed(), tooMany);
 });
