@@ -26,6 +26,14 @@ export interface Caller {
   callOn<Res>(endpoint: string, call: UnaryCall<Res>): Promise<Res>;
 }
 
+/** A successful response to a call that needed a leader. */
+export interface Answer {
+  readonly endpoint: Endpoint;
+  /** The monotonic time of the response. */
+  readonly atMs: number;
+  readonly tookMs: number;
+}
+
 export interface CallerOptions {
   readonly endpoints: Endpoints;
   readonly login: Login | undefined;
@@ -33,6 +41,7 @@ export interface CallerOptions {
   readonly randomness: Randomness;
   readonly timeoutMs: number;
   readonly attemptTimeoutMs: number;
+  readonly onAnswer?: (answer: Answer) => void;
 }
 
 const leaderRequired: Readonly<Record<string, string>> = { hasleader: 'true' };
@@ -90,7 +99,11 @@ export function createCaller(options: CallerOptions): Caller {
           // A write gets no per-attempt timeout, because aborting an attempt would leave its outcome unknown.
           const attemptMs =
             repeatable && endpoints.all.length > 1 ? Math.min(leftMs(), options.attemptTimeoutMs) : leftMs();
-          return await attempt(call, endpoint, attemptMs);
+          const sentMs = clock.monotonicMs();
+          const response = await attempt(call, endpoint, attemptMs);
+          const atMs = clock.monotonicMs();
+          if (call.needsLeader) options.onAnswer?.({ endpoint, atMs, tookMs: atMs - sentMs });
+          return response;
         } catch (error) {
           if (!isPassing(error)) throw verdict(error, repeatable);
           if (limits?.signal?.aborted === true) throw verdict(error, repeatable);

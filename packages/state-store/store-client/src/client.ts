@@ -4,7 +4,7 @@
  */
 import { type Clock, type Logger, type Randomness, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
 import type { GrpcEngine, RenewableTls } from '@flotilla/wire';
-import { createCaller } from './caller.ts';
+import { type Answer, createCaller } from './caller.ts';
 import { probeEndpoints } from './endpoint-probe.ts';
 import { createEndpoints } from './endpoints.ts';
 import { heavyWriter } from './heavy-writer.ts';
@@ -29,8 +29,8 @@ export interface EtcdClientOptions {
   /** Default: `builtin`. */
   readonly engine?: GrpcEngine;
   /**
-   * If set, the endpoint in use is probed every second, so that idle watches also leave a member that hangs. It is told
-   * each time whether any endpoint serves.
+   * If set, the endpoint in use is probed after each second without a response, so that idle watches also leave a
+   * member that hangs. It is told every second whether any endpoint serves.
    */
   readonly onProbed?: (isServing: boolean) => void;
   /** Timeout of a call including all retries, in milliseconds, unless the call overrides it. Default: 10,000. */
@@ -90,7 +90,8 @@ export function createEtcdClient(options: EtcdClientOptions): EtcdClient {
     logger,
   });
   const firstEndpointOutage = prefersFirst ? preferFirst(endpoints, clock) : () => undefined;
-  if (options.onProbed) void probeEndpoints(endpoints, clock, options.onProbed);
+  let lastAnswer: Answer | undefined;
+  if (options.onProbed) void probeEndpoints(endpoints, clock, options.onProbed, () => lastAnswer);
   const login = options.login && createLogin(options.login, clock, endpoints.closed);
   const caller = createCaller({
     endpoints,
@@ -99,6 +100,7 @@ export function createEtcdClient(options: EtcdClientOptions): EtcdClient {
     randomness,
     timeoutMs: options.timeoutMs ?? 10_000,
     attemptTimeoutMs: options.attemptTimeoutMs ?? 3_000,
+    onAnswer: (answer) => (lastAnswer = answer),
   });
   const cluster = createCluster(caller);
   if (prefersFirst) learnMembers(endpoints, { cluster, clock, logger });

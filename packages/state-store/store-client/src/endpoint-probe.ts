@@ -1,22 +1,29 @@
 /**
  * Moves the client away from a member that hangs or is partitioned. A client that only watches would otherwise take the
  * member's silence for an absence of changes. HTTP/2 pings are too slow for this: etcd allows only one in five seconds.
+ *
+ * A slow member is not a hung one, and probes and new connections would slow it down further. So a member that answers
+ * calls is not probed, and a probe waits longer after a slow response.
  */
 import { type Clock, sleep } from '@flotilla/base';
-import { isPassing } from './caller.ts';
+import { type Answer, isPassing } from './caller.ts';
 import type { Endpoint, Endpoints } from './endpoints.ts';
 
 const probePeriodMs = 1000;
-const probeTimeoutMs = 750;
+const probeTimeoutMs = { least: 750, most: 3000 };
+/** A probe may take this many times as long as the latest response did. */
+const timeoutFactor = 4;
 
 /** Probes the endpoint in use until the client is closed. Never rejects. */
 export async function probeEndpoints(
   endpoints: Endpoints,
   clock: Clock,
   report: (isServing: boolean) => void,
+  lastAnswer: () => Answer | undefined,
 ): Promise<void> {
   const { closed } = endpoints;
-  const options = { timeoutMs: probeTimeoutMs, signal: closed, metadata: { hasleader: 'true' } };
+  const options = { timeoutMs: probeTimeoutMs.least, signal: closed, metadata: { hasleader: 'true' } };
+  let probed = { atMs: -Infinity, tookMs: 0 };
   // A refusal, such as for missing credentials, also shows that the member responds.
   const isServing = ({ cluster }: Endpoint): Promise<boolean> =>
     cluster.MemberList({ linearizable: true }, options).then(
@@ -24,13 +31,26 @@ export async function probeEndpoints(
       (error: unknown) => !isPassing(error),
     );
 
-  for (;;) {
+  for (let delayMs = probePeriodMs; ;) {
     // A failover has moments without any connection, in which only this timer keeps the process running.
-    await (endpoints.all.length > 1 ? sleep(clock, probePeriodMs, closed) : idle(clock, probePeriodMs));
+    await (endpoints.all.length > 1 ? sleep(clock, delayMs, closed) : idle(clock, delayMs));
     if (closed.aborted) return;
     const { moved } = endpoints;
     const suspect = endpoints.current();
-    if (await isServing(suspect)) {
+    const [answer, sentMs] = [lastAnswer(), clock.monotonicMs()];
+    const dueInMs = answer?.endpoint === suspect ? Math.floor(answer.atMs + probePeriodMs - sentMs) : 0;
+    delayMs = dueInMs > 0 ? dueInMs : probePeriodMs;
+    if (dueInMs > 0) {
+      report(true);
+      continue;
+    }
+    const { tookMs } = answer && answer.atMs > probed.atMs ? answer : probed;
+    options.timeoutMs = Math.min(
+      Math.max(probeTimeoutMs.least, Math.ceil(timeoutFactor * tookMs)),
+      probeTimeoutMs.most,
+    );
+    if ((await isServing(suspect)) || lastAnswer() !== answer) {
+      probed = { atMs: clock.monotonicMs(), tookMs: clock.monotonicMs() - sentMs };
       report(true);
       continue;
     }
