@@ -66,9 +66,10 @@ export class KeyClient {
     this.#mix = (Object.keys(workMix) as Work[]).map(
       (work) => [workMix[work] * chance.magnitude(0.5, 2), work] as const,
     );
-    // The client does not call MoveLeader in runs that test lease renewals at deposed leaders, because those runs need
-    // a leader to stay in office for a long time.
-    const isLeftAlone = shared.plan.seeksDeposed && shared.plan.profile === 'deposed leaders';
+    // The client does not call MoveLeader in runs that test lease renewals at deposed leaders, or starvation, because
+    // those runs need a leader to stay in office for a long time.
+    const { seeksDeposed, profile } = shared.plan;
+    const isLeftAlone = profile === 'starved' || (seeksDeposed && profile === 'deposed leaders');
     if (isLeftAlone) this.#mix = this.#mix.filter(([, work]) => work !== 'moveLeader');
   }
 

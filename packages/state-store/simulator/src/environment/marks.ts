@@ -24,6 +24,7 @@ export const markNames = [
   'stopped in good order',
   'paused',
   'paused while it led',
+  'all members starved',
   'wall clock moved',
   'partition into two sides',
   'partition one way',

@@ -101,6 +101,8 @@ export interface Plan {
 export function drawPlan(seed: number, chance: Chance): Plan {
   const membership = drawMembershipPlan(Chance.about(seed, 'membership'), Chance.about(seed, 'disks of members'));
   const even = drawEvenPlan(seed, chance, membership);
+  const mayStarve = even.settings.length >= 3 && !membership;
+  if (mayStarve && Chance.about(seed, 'crowded machines').happens(0.08)) return applyProfile(even, 'starved', chance);
   // A fault profile, which biases the run toward one kind of trouble, is chosen only with at least three members,
   // because a leader can be replaced only if the other members form a majority.
   const profile = even.settings.length >= 3 && chance.happens(0.6) ? chance.pick(profileNames) : 'even';

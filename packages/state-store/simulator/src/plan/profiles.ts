@@ -6,6 +6,7 @@ import type { Chance } from '../environment/chance.ts';
 import type { FaultPoint } from './fault-points.ts';
 import type { FaultName, Plan } from './plan.ts';
 
+/** The profiles among which a seed chooses. The profile `starved` has its own random source. */
 export const profileNames = [
   'even',
   'deposed leaders',
@@ -17,7 +18,7 @@ export const profileNames = [
   'overtaking',
 ] as const;
 
-export type ProfileName = (typeof profileNames)[number];
+export type ProfileName = (typeof profileNames)[number] | 'starved';
 
 type Bend = (plan: Plan, chance: Chance) => Partial<Plan>;
 
@@ -109,6 +110,17 @@ const bends: Readonly<Record<ProfileName, Bend>> = {
     network: { ...network, manner: 'parcels', latencyMs: chance.magnitude(1, 20), lossShare: 0.03, doubleShare: 0.2 },
     faults: weights({ slowLink: 6, kill: 1, losePower: 1, cutOff: 2, partition: 1 }),
     faultEveryMs: chance.magnitude(200, 800),
+  }),
+
+  /** This profile starves the members of CPU time (`run/starvation.ts`). Its network loses nothing by itself. */
+  starved: ({ settings, network, clients }, chance) => ({
+    settings: settings.map((one) => ({ ...one, heartbeatMs: 20, electionTicks: 10 })),
+    network: { ...network, latencyMs: chance.magnitude(0.1, 1), lossShare: 0 },
+    faults: weights({ kill: 3, losePower: 3, cutOff: 3, partition: 1, campaign: 1, slowDisk: 1 }),
+    faultEveryMs: chance.magnitude(150, 400),
+    faultForMs: [100, 2000],
+    thinkMs: 10 * clients,
+    safetyMs: 16_000,
   }),
 };
 

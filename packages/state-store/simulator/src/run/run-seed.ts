@@ -41,6 +41,7 @@ import { CatchingUp, healingBounds } from './healing.ts';
 import { Nemesis } from './nemesis.ts';
 import type { Operator, RunReport } from '../plan/run-report.ts';
 import { Scenarios } from './scenarios.ts';
+import { Starvation } from './starvation.ts';
 
 const longestSafetyMs = 120_000;
 
@@ -78,6 +79,7 @@ class Run {
   readonly #machines: readonly Machine[];
   readonly #nemesis: Nemesis;
   readonly #scenarios: Scenarios;
+  readonly #starvation: Starvation;
   readonly #calls: Calls;
   readonly #shared: ClientContext;
   readonly #keyClients: readonly KeyClient[];
@@ -125,7 +127,9 @@ class Run {
       ledger: this.#ledger,
       chance: Chance.about(plan.seed, 'plots'),
     });
-    this.#nemesis = new Nemesis({ ...shared, plan, chance: chance.fork(), rests: () => this.#scenarios.isOn });
+    this.#starvation = new Starvation({ ...shared, plan, verdict, chance: Chance.about(plan.seed, 'stalls') });
+    const rests = (): boolean => this.#scenarios.isOn || this.#starvation.isChecking;
+    this.#nemesis = new Nemesis({ ...shared, plan, chance: chance.fork(), rests });
     this.#calls = new Calls({ ...shared, chance: chance.fork(), lostAnswers: plan.lostAnswers });
     this.#shared = {
       ...shared,
@@ -173,6 +177,7 @@ class Run {
     for (const machine of this.#machines) machine.start();
     this.#nemesis.start();
     this.#scenarios.run().catch((error: unknown) => this.rejected(error));
+    this.#starvation.run().catch((error: unknown) => this.rejected(error));
     for (const client of [...this.#keyClients, ...this.#leaseClients, ...this.#watchClients, ...this.#others]) {
       client.run().catch((error: unknown) => this.rejected(error));
     }
@@ -200,6 +205,7 @@ class Run {
     const { heartbeatMs, electionTicks } = this.#plan.settings[0] as Plan['settings'][number];
     this.#trace.note('!', 'everything heals');
     this.#scenarios.end();
+    this.#starvation.end();
     this.#nemesis.heal();
     this.#calls.isUnreliable = false;
     this.#shared.isOver = true;
