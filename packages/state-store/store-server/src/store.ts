@@ -20,7 +20,7 @@ import { discoverMembers } from './bootstrap/discovery.ts';
 import { rejectLostData } from './bootstrap/founded-marker.ts';
 import { settleMembership } from './bootstrap/joining.ts';
 import { readStoredMembership } from './bootstrap/stored-membership.ts';
-import { openDisk } from './disk.ts';
+import { type Disk, openDisk } from './disk.ts';
 import { createShutdown } from './shutdown.ts';
 import { createGateway } from './gateway/gateway.ts';
 import { Access } from './http/access.ts';
@@ -79,12 +79,7 @@ function warnAboutSettings({ featureGates, idleFlags, exposedUrls }: StoreOption
  */
 export async function startStore(given: StoreOptions): Promise<Store> {
   const { logger = silentLogger } = given;
-  let isStarved = false;
-  const onStarved = (isNow: boolean): void => {
-    isStarved = isNow;
-    given.onStarved?.(isNow);
-  };
-  const options = { ...openDisk({ ...given, isStarved: () => isStarved }, logger), ...given, onStarved };
+  const options = withDisk(given, logger);
   warnAboutSettings(options.settings, logger);
   const { extensiveMetrics, featureGates, slowRequests } = options.settings;
   const slow = { ...slowRequests, warn: limitedWarnings(logger, systemClock) };
@@ -181,4 +176,14 @@ export async function startStore(given: StoreOptions): Promise<Store> {
   } catch (error) {
     return await endAfter(error, [() => ports.close()]);
   }
+}
+
+/** Completes the options with the real disk, which is told when the process is starved. */
+function withDisk(given: StoreOptions, logger: Logger): StoreOptions & Disk {
+  let isStarved = false;
+  const onStarved = (isNow: boolean): void => {
+    isStarved = isNow;
+    given.onStarved?.(isNow);
+  };
+  return { ...openDisk({ ...given, isStarved: () => isStarved }, logger), ...given, onStarved };
 }
