@@ -4,7 +4,15 @@
  * that it was busy or had no leader. Otherwise the write's outcome is unknown, and the call fails with
  * `ETCD_UNKNOWN_OUTCOME`.
  */
-import { type Backoff, type Clock, OperatingError, type Randomness, createBackoff, sleep } from '@flotilla/base';
+import {
+  type Backoff,
+  type Clock,
+  OperatingError,
+  type Randomness,
+  createBackoff,
+  sleep,
+  unlessAborted,
+} from '@flotilla/base';
 import { type CallOptions, RpcError, StatusCode } from '@flotilla/wire';
 import type { Endpoint, Endpoints } from './endpoints.ts';
 import { mayHaveHappened, toOperatingError, unknownOutcome } from './errors.ts';
@@ -62,6 +70,14 @@ const passingTexts: ReadonlySet<string> = new Set([
   'raft proposal dropped',
 ]);
 
+const movedText = 'the client has moved to another endpoint';
+
+/**
+ * The errors that are no reason to leave an endpoint. A member that reports a change of leader follows the new leader,
+ * whereas the next endpoint may be the old leader's dead machine.
+ */
+const innocentTexts: ReadonlySet<string> = new Set(['etcdserver: leader changed', movedText]);
+
 /** Returns true if the error is transient or specific to the endpoint, so that another endpoint is worth trying. */
 export function isPassing(error: unknown): error is RpcError {
   return error instanceof RpcError && (passing.has(error.status) || passingTexts.has(error.message));
@@ -90,10 +106,10 @@ export function createCaller(options: CallerOptions): Caller {
       /** The failure that used up most of the time. It says more than the timeout of an attempt that got only the rest. */
       let lasting: RpcError | undefined;
       for (let attempts = 1; ; attempts++) {
-        const endpoint = endpoints.current();
+        const [endpoint, { moved }] = [endpoints.current(), endpoints];
         try {
           if (endpoints.all.length > 1 && !endpoint.isConnected) {
-            await endpoint.connect({ timeoutMs: leftMs(), signal: limits?.signal });
+            await unlessMoved(endpoint.connect({ timeoutMs: leftMs(), signal: limits?.signal }), moved);
           }
           throwIfAborted(limits?.signal);
           // A write gets no per-attempt timeout, because aborting an attempt would leave its outcome unknown.
@@ -107,7 +123,7 @@ export function createCaller(options: CallerOptions): Caller {
         } catch (error) {
           if (!isPassing(error)) throw verdict(error, repeatable);
           if (limits?.signal?.aborted === true) throw verdict(error, repeatable);
-          endpoints.failed(endpoint, error.message);
+          if (!innocentTexts.has(error.message)) endpoints.failed(endpoint, error.message);
           if (!repeatable && mayHaveHappened(error)) throw verdict(error, repeatable);
           // Back off only after each full round of endpoints.
           backoff ??= createBackoff({ initialMs: 20, maxMs: 250 }, randomness);
@@ -130,6 +146,13 @@ export function createCaller(options: CallerOptions): Caller {
       }
     },
   };
+}
+
+/** Waits for a connection, but gives up when the client moves on, because a dead machine takes seconds to time out. */
+function unlessMoved(connecting: Promise<void>, moved: AbortSignal): Promise<void> {
+  return unlessAborted(connecting, moved).catch((error: unknown) => {
+    throw moved.aborted ? new RpcError(StatusCode.UNAVAILABLE, movedText, { wasNeverSent: true }) : error;
+  });
 }
 
 async function attemptLoggedIn<Res>(

@@ -55,3 +55,52 @@ t.test('a read or a write that a busy member refuses is retried until the timeou
     }
   }
 });
+
+/** Returns a caller with the endpoints `own`, which is in use, and `dead`, whose connection never completes. */
+function callerBesideDeadMember() {
+  const clock = createManualClock();
+  const own = { isConnected: true };
+  const dead = { isConnected: false, connect: () => new Promise(() => undefined) };
+  let [inUse, moving] = [own, new AbortController()];
+  const moveTo = (endpoint: typeof own): void => {
+    const left = moving;
+    [inUse, moving] = [endpoint, new AbortController()];
+    left.abort();
+  };
+  const endpoints = {
+    all: [own, dead],
+    current: () => inUse,
+    failed: (endpoint: unknown) => endpoint === inUse && moveTo(inUse === own ? dead : own),
+    get moved() {
+      return moving.signal;
+    },
+  };
+  const options = { endpoints, clock, randomness: { next: () => 0.5 }, timeoutMs: 3000, attemptTimeoutMs: 3000 };
+  const outcomes: unknown[] = [];
+  const write = async (...refusals: string[]): Promise<void> => {
+    const attempt = () =>
+      refusals[0] ? Promise.reject(new RpcError(StatusCode.UNAVAILABLE, refusals.shift()!)) : Promise.resolve('done');
+    void createCaller(options as never)
+      .call({ repeatable: false, needsLeader: true, attempt, limits: undefined })
+      .catch(errorCodeOf)
+      .then((outcome) => outcomes.push(outcome));
+    await clock.advance(0);
+  };
+  return { clock, write, outcomes, returnToOwn: () => moveTo(own) };
+}
+
+t.test('the client stays with a member that reports a change of leader', async (t) => {
+  const { write, outcomes } = callerBesideDeadMember();
+  await write('etcdserver: leader changed');
+  await write();
+  t.strictSame(outcomes, ['ETCD_UNKNOWN_OUTCOME', 'done']);
+});
+
+t.test('a call stops waiting for a connection to a dead member when the client moves to another', async (t) => {
+  const { clock, write, outcomes, returnToOwn } = callerBesideDeadMember();
+  await write('etcdserver: no leader');
+  t.strictSame(outcomes, []);
+  returnToOwn();
+  await clock.advance(250);
+  t.strictSame(outcomes, ['done']);
+});
