@@ -9,6 +9,7 @@ import {
   cutLeadersPower,
   killLeadersApiServer,
   findLeadingServer,
+  leadStore,
   pauseLeaderAndWorker,
   podStates,
   restart,
@@ -24,7 +25,6 @@ import {
   describeMembers,
   printedJoinString,
   startMachine,
-  stateDirectory,
 } from '#e2e/machines/machines.js';
 import { kubectlOn, podsOn, webObjects } from '#e2e/machines/web-workload.js';
 import { withScope } from '#support/scope.js';
@@ -198,18 +198,5 @@ async function measureFaults(cluster: MachineCluster, note: Note): Promise<void>
       published: 'Kubernetes: 350 s; Swarm: 20 s',
     },
     movedSeconds,
-  );
-}
-
-/**
- * Transfers the store's leadership to the member on the given machine. This sets up the worst case for a power loss:
- * one server that leads both the controllers and the store.
- */
-async function leadStore({ host }: Machine): Promise<void> {
-  await host.sh(
-    `. ${stateDirectory}/etcdctl.env
-    id=$(etcdctl member list | awk -F ', ' -v name="$1" '$3 == name { print $1 }')
-    ETCDCTL_ENDPOINTS=$(etcdctl member list | awk -F ', ' '{ print $5 }' | paste -sd ,) etcdctl move-leader "$id"`,
-    host.name,
   );
 }

@@ -7,7 +7,7 @@ import { findCondition, leases, nodes, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import type { Test } from 'tap';
 import { startHttpLoad } from './http-load.ts';
-import { type Machine, type MachineCluster, adminClient, eventually } from './machines.ts';
+import { type Machine, type MachineCluster, adminClient, eventually, stateDirectory } from './machines.ts';
 import { kubectlOn, namespace, podsOn, readyPods, webObjects, webTemplate } from './web-workload.ts';
 
 /**
@@ -55,9 +55,22 @@ export async function restart(machine: Machine): Promise<void> {
 }
 
 /** Returns the server whose controller manager is the elected leader. */
-export async function findLeadingServer({ api, servers }: MachineCluster): Promise<Machine> {
+export async function findLeadingServer({ api, servers }: Pick<MachineCluster, 'api' | 'servers'>): Promise<Machine> {
   const { spec } = await api.resource(leases).get({ namespace: 'kube-system', name: 'kube-controller-manager' });
   return servers.find(({ host }) => spec?.holderIdentity === `controllers-${host.name}`) ?? servers[0];
+}
+
+/**
+ * Transfers the store's leadership to the member on the given machine. This sets up the worst case for a power loss:
+ * one server that leads both the controllers and the store.
+ */
+export async function leadStore({ host }: Machine): Promise<void> {
+  await host.sh(
+    `. ${stateDirectory}/etcdctl.env
+    id=$(etcdctl member list | awk -F ', ' -v name="$1" '$3 == name { print $1 }')
+    ETCDCTL_ENDPOINTS=$(etcdctl member list | awk -F ', ' '{ print $5 }' | paste -sd ,) etcdctl move-leader "$id"`,
+    host.name,
+  );
 }
 
 export async function pauseLeaderAndWorker(cluster: MachineCluster): Promise<void> {

@@ -37,13 +37,16 @@ export const machinePorts = {
   kubelet: 10250,
 } as const;
 
+/** A server's scheduler and controller manager are named after their machine, with these prefixes. */
+export const replicaPrefixes = { scheduler: 'scheduler-', controllers: 'controllers-' } as const;
+
 /**
  * The default timings of a cluster that `flotilla init` creates. docs/reference/divergence/machines.md compares them
  * with Kubernetes' defaults.
  *
  * A node renews its Lease every 4 s, so a node that is paused for 10 s is silent for at most 14 s, which is within the
- * grace period of 16 s. If a machine that runs all the leaders dies, the store elects a new leader in 2 s, and the
- * controllers elect theirs in another 7 s. A full grace period follows, so that machine's pods are evicted after 25 s.
+ * grace period of 16 s. If a machine that runs all the leaders dies, others take over in 2 s. A full grace period
+ * follows, so that machine's pods are evicted after 18 s.
  */
 export const machineTimings: Timings = {
   electionTtlSeconds: 6,
@@ -98,11 +101,12 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
   const { podCidr, serviceCidr, virtualAddress } = settings;
   const externalAddresses = [...new Set([...(record.externalAddresses ?? []), ...config.externalAddresses])];
   const worker = { kubeletPort: machinePorts.kubelet, certSans: [] };
+  const [scheduler, controllers] = [replicaPrefixes.scheduler + name, replicaPrefixes.controllers + name];
   const server: ServerRole = {
     member: datastore ? undefined : { name, clientPort: machinePorts.storeClients, peerPort: machinePorts.storePeers },
     apiServer: { name: 'apiserver', port: machinePorts.api },
-    scheduler: { name: `scheduler-${name}` },
-    controllers: { name: `controllers-${name}` },
+    scheduler: { name: scheduler },
+    controllers: { name: controllers },
   };
   const certSans = [
     address,
@@ -148,8 +152,8 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
     ignoresCni: record.ignoresCni === true,
     virtualAddress,
     metricsPorts: {
-      [`scheduler-${name}`]: metricsPorts.scheduler,
-      [`controllers-${name}`]: metricsPorts.controllers,
+      [scheduler]: metricsPorts.scheduler,
+      [controllers]: metricsPorts.controllers,
       [`${name}-proxy`]: metricsPorts.proxy,
       dns: metricsPorts.dns,
     },

@@ -64,6 +64,11 @@ const controlPlane: readonly Entry[] = [
     plan: server.planMemberUpkeep,
   }),
   defineCatalogEntry({
+    kind: 'leader-watch',
+    load: async () => (await import('../components/leader-watch.ts')).leaderWatch,
+    plan: server.planLeaderWatch,
+  }),
+  defineCatalogEntry({
     kind: 'snapshots',
     load: async () => (await import('../components/snapshot-schedule.ts')).scheduledSnapshots,
     plan: server.planSnapshotSchedule,

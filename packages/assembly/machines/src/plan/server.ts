@@ -17,6 +17,7 @@ import { metricsPorts } from '@flotilla/api-client/daemon';
 import type { BackupScheduleOptions } from '../components/backup-schedule.ts';
 import type { ImageSyncOptions } from '../components/image-sync.ts';
 import type { JoinObjectsOptions } from '../components/join-objects.ts';
+import type { LeaderWatchOptions } from '../components/leader-watch.ts';
 import type { ManifestsOptions } from '../components/manifests.ts';
 import type { MemberUpkeepOptions } from '../components/member-upkeep.ts';
 import type { NodeObjectsOptions } from '../components/node-objects.ts';
@@ -24,6 +25,7 @@ import type { SnapshotScheduleOptions } from '../components/snapshot-schedule.ts
 import type { StoreReportOptions } from '../components/store-report.ts';
 import type { VirtualAddressOptions } from '../components/virtual-address.ts';
 import { defaultManifestFolder } from '../config/machine-config.ts';
+import { machinePorts } from '../spec.ts';
 import { type MachineInput, reservedPorts } from './data-plane.ts';
 
 /** The dependencies of a component that uses the administrator's client and the local API server. */
@@ -110,6 +112,19 @@ export function planMemberUpkeep(input: MachineInput): readonly Planned<MemberUp
   if (!member) return [];
   const peerUrl = memberUrl(spec, machine, member.peerPort);
   const options = { name: member.name, peerUrl, stateDirectory: state.root, tls: storeTls(input, 'admin') };
+  return [{ waitsFor: ['admin'], options }];
+}
+
+export function planLeaderWatch(input: MachineInput): readonly Planned<LeaderWatchOptions>[] {
+  const { spec, machine } = input;
+  if (!machine.server?.member) return [];
+  const options = {
+    nodeName: machine.name,
+    tls: storeTls(input, 'admin'),
+    ports: [machinePorts.api, machinePorts.kubelet],
+    // A network outage that is too short to depose the store's leader deposes no other leader either.
+    silenceMs: 1.2 * spec.config.store.electionTimeoutMs,
+  };
   return [{ waitsFor: ['admin'], options }];
 }
 

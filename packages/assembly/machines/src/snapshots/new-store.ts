@@ -4,10 +4,11 @@
  */
 import { randomUUID } from 'node:crypto';
 import { cp } from 'node:fs/promises';
-import { silentLogger as logger, tolerateAsync } from '@flotilla/base';
+import { silentLogger as logger } from '@flotilla/base';
 import { storeSettings, restoreMember, saveKeys, saveSurvivor } from '@flotilla/store-server';
 import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/store-client';
 import { removeTree } from '@flotilla/linux';
+import { candidateKeys, revokeCandidacy } from '../failover/candidates.ts';
 
 /**
  * The amount by which the revision is increased in a restored store. Clients may have seen any revision of the old
@@ -95,9 +96,9 @@ export async function revokeRestoredCandidates(
   snapshotRevision: number,
   signal: AbortSignal,
 ): Promise<void> {
-  const { kvs } = await etcd.kv.range(prefixRange('/flotilla/elections/'), { signal });
+  const { kvs } = await etcd.kv.range(candidateKeys, { signal });
   for (const { lease } of kvs.filter((kv) => kv.lease !== 0n && kv.createRevision <= snapshotRevision)) {
     // The lease may have expired, or a new election candidate with the same name may have revoked it.
-    await tolerateAsync(['ETCD_LEASE_NOT_FOUND'], () => etcd.lease.revoke(lease, { signal }));
+    await revokeCandidacy(etcd, lease, signal);
   }
 }

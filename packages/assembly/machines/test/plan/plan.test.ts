@@ -63,6 +63,7 @@ t.test(
       'controllers',
       'admin',
       'member-upkeep',
+      'leader-watch',
       'snapshots',
       'backup-schedule',
       'store-report',
@@ -92,6 +93,7 @@ t.test('machine-specific components are planned with their files, addresses and 
   const cases = [
     ['loopback-balancer', ['certificates'], { port: 6444, stateDirectory, own, probePeriodMs: 2_000 }],
     ['member-upkeep', ['admin'], { name: 'one', peerUrl: 'https://192.0.2.1:2380', stateDirectory, tls }],
+    ['leader-watch', ['admin'], { nodeName, tls, ports: [6443, 10250], silenceMs: 1_200 }],
     ['snapshots', ['admin'], { directory: '/s/snapshots' }],
     ['backup-schedule', api, { nodeName, stateDirectory, isDatastore: false }],
     ['store-report', ['admin'], { tls }],
@@ -278,7 +280,7 @@ t.test(
     const { find } = planMachine(serverRecord, {
       datastore: { type: 'external', endpoints: ['http://etcd:2379'], tls: undefined },
     });
-    t.strictSame(['store', 'member-upkeep', 'snapshots', 'store-report'].filter(find), []);
+    t.strictSame(['store', 'member-upkeep', 'leader-watch', 'snapshots', 'store-report'].filter(find), []);
     t.hasStrict(find('backup-schedule')?.options, { isDatastore: true });
     t.hasStrict(find('apiserver')?.options, { 'etcd-servers': ['http://etcd:2379'] });
   },
