@@ -61,6 +61,8 @@ export interface Host extends Commands {
    * the host.
    */
   pause(): Promise<Heal>;
+  /** Freezes all processes, while the kernel still answers on the network. Returns a function that thaws them. */
+  freeze(): () => void;
   fillDisk(file?: string): Promise<Heal>;
   /** Limits the host to `cores` CPUs, which may be a fraction. `Infinity` removes the limit. */
   limitCpu(cores: number): void;
@@ -171,11 +173,15 @@ export async function createHost(place: HostPlace, options: HostOptions): Promis
     },
     async pause() {
       await setCable('cut');
-      writeFileSync(join(unified(), 'cgroup.freeze'), '1');
+      const thaw = host.freeze();
       return async () => {
         await setCable('plugged');
-        writeFileSync(join(unified(), 'cgroup.freeze'), '0');
+        thaw();
       };
+    },
+    freeze() {
+      writeFileSync(join(unified(), 'cgroup.freeze'), '1');
+      return () => writeFileSync(join(unified(), 'cgroup.freeze'), '0');
     },
     async fillDisk(file = '/var/lib/ballast') {
       await commands.sh(
