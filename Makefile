@@ -188,10 +188,16 @@ chaos-cluster: build ## inject faults into a cluster of five machines (ROUNDS=23
 	node dist-test/chaos/cluster/main.js
 
 # docs/internals/conformance.md describes the other variables of these two targets. Both need root and Go, and first
-# build Kubernetes from its Go module.
-conformance: runnable testable ## run Kubernetes' own e2e tests (TARGET=local|user|machines SUITE=conformance|other FOCUS=REGEXP PROCS=8)
+# build what they run from its Go module. Without SUITE, a variable that selects tests means Kubernetes' tests.
+conformance: runnable testable ## run etcd's and Kubernetes' own tests (SUITE=etcd|conformance|other TARGET=local|user|machines FOCUS=REGEXP PROCS=8)
+ifneq ($(if $(SUITE)$(TARGET)$(FOCUS)$(LABELS),$(filter etcd%,$(SUITE)),both),)
+	node dist-tools/programs/build.js etcd-tests
+	node dist-test/conformance/etcd/official/main.js
+endif
+ifeq ($(filter etcd%,$(SUITE)),)
 	node dist-tools/programs/build.js upstream sample-device-plugin add-ons debian-e2e-images
 	node dist-test/conformance/kubernetes/official/main.js
+endif
 
 differential: build ## compare Flotilla with the real Kubernetes and Docker (REQUESTS=10000 HISTORIES=110 PLACEMENTS=1000 LIFE_CYCLES=100 COMPOSE_HISTORIES=200 SEED=1)
 	node dist-tools/programs/build.js kubernetes upstream

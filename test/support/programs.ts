@@ -1,8 +1,8 @@
 /**
  * Lists and locates the third-party programs and client libraries that tests need. Each is stored in the user's cache
  * directory, under a name that includes a hash of its sources. Clones of the repository therefore share them, and a
- * change to the sources causes a new build. All Go programs except containerd, cert-manager and Kubernetes' own come from a single Go
- * module, so that their shared dependencies are compiled once.
+ * change to the sources causes a new build. All Go programs except containerd, cert-manager, etcd's tests and
+ * Kubernetes' own come from a single Go module, so that their shared dependencies are compiled once.
  *
  * `make tools` installs the tools that need no Go or Java build. `make test-long` builds whatever its test files need.
  */
@@ -46,6 +46,7 @@ export const libraryManifests = {
   'debian-qemu': 'debian/qemu.json',
   'debian-root-arm64': 'debian/root-arm64.json',
   'docker-compose': 'docker-compose/environment.yml',
+  'etcd-tests': 'etcd-tests/go.mod',
   'guestbook-packages': '../../examples/compose/web/package.json',
   kubernetes: 'kubernetes/environment.yml',
   'sample-device-plugin': 'upstream/go.mod',
@@ -100,6 +101,7 @@ export const programsDirectory = join(
 
 function sourcesOf(tool: Tool): readonly string[] {
   if (tool === 'cert-manager') return [libraryManifests[tool], 'cert-manager/main.go'];
+  if (tool === 'etcd-tests') return [libraryManifests[tool], 'etcd-tests/robustness_test.go'];
   if (isLibrary(tool)) return [libraryManifests[tool]];
   const goPackage = goPackages[tool];
   const own = goPackage.startsWith('./')

@@ -65,6 +65,21 @@ function installCertManager(manifest: string, directory: string): void {
   for (const name of readdirSync(definitions)) copyFileSync(join(definitions, name), join(directory, 'crds', name));
 }
 
+/** Builds etcdctl, etcd's common tests and our driver of its robustness tests, and copies the tests' certificates. */
+function installEtcdTests(manifest: string, directory: string): void {
+  const go = ['CGO_ENABLED=0', 'go', '-C', join(toolSources, dirname(manifest))];
+  const flags = ['-gcflags=all=-dwarf=false', '-ldflags=-s -w'];
+  const [bin, tests] = [join(directory, 'bin'), 'go.etcd.io/etcd/tests/v3'];
+  run('env', [...go, 'build', ...flags, '-o', `${bin}/etcdctl`, 'tool']);
+  const test = [...go, 'test', ...flags, '-c', '-vet=off', '-tags=e2e', '-o'];
+  run('env', [...test, `${bin}/common.test`, `${tests}/common`]);
+  run('env', [...test, `${bin}/robustness.test`, '.']);
+  const source = execFileSync('env', [...go, 'list', '-m', '-f={{.Dir}}', tests], { encoding: 'utf8' }).trim();
+  mkdirSync(join(directory, 'fixtures'));
+  for (const name of readdirSync(join(source, 'fixtures')))
+    copyFileSync(join(source, 'fixtures', name), join(directory, 'fixtures', name));
+}
+
 /** The files below `test/images/` in Kubernetes' source that the stand-ins for its test images need. */
 const imageFiles = [
   'agnhost/porter/localhost.crt',
@@ -153,6 +168,7 @@ const install: Readonly<Record<Library, (manifest: string, directory: string, fi
   'debian-qemu': createDebianRoot,
   'debian-root-arm64': createDebianRoot,
   'docker-compose': createEnvironment,
+  'etcd-tests': installEtcdTests,
   kubernetes: createEnvironment,
   'add-ons': createEnvironment,
   'docker-cli': createEnvironment,
@@ -190,7 +206,8 @@ function installerOf(tool: Tool): readonly [program: string, source: string] {
   if (tool.startsWith('debian-')) return ['mmdebstrap', 'on Debian: apt install mmdebstrap'];
   if (tool.startsWith('python-')) return ['pip3', 'on Debian: apt install python3-pip'];
   if (tool === 'java-fabric8') return ['mvn', 'on Debian: apt install default-jdk-headless maven'];
-  return isLibrary(tool) && !['containerd', 'cert-manager', 'upstream', 'sample-device-plugin'].includes(tool)
+  return isLibrary(tool) &&
+    !['containerd', 'cert-manager', 'etcd-tests', 'upstream', 'sample-device-plugin'].includes(tool)
     ? ['npm', 'it comes with Node']
     : ['go', 'see https://go.dev/doc/install'];
 }

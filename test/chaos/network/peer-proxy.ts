@@ -39,7 +39,8 @@ export class PeerProxy {
 
   async listen(): Promise<void> {
     if (this.#server) return;
-    this.#server = createServer((client) => this.#accept(client));
+    // Like the members, the proxy turns off Nagle's algorithm, which would delay their small messages.
+    this.#server = createServer({ noDelay: true }, (client) => this.#accept(client));
     this.#server.listen(this.#options.port, '127.0.0.1');
     await once(this.#server, 'listening');
   }
@@ -78,7 +79,7 @@ export class PeerProxy {
     const caller = inode === undefined ? undefined : callerOf((pid) => holdsSocket(pid, inode));
     // The caller closed its socket or exited before it could be identified.
     if (caller === undefined) return void client.destroy();
-    const upstream = connect({ host: '127.0.0.1', port: targetPort });
+    const upstream = connect({ host: '127.0.0.1', port: targetPort, noDelay: true });
     const pipe: Pipe = { caller, client, upstream };
     this.#pipes.add(pipe);
     upstream.on('error', () => upstream.destroy());

@@ -46,6 +46,13 @@ const lastWordsOf: Partial<Readonly<Record<Standing, RegExp>>> = {
   wiped: /has lost its data|can't be joined/,
 };
 
+export interface StageOptions {
+  /** Further flags of every member. */
+  readonly flags?: MemberPlan['options'];
+  /** The arguments with which Node runs a member. Default: those of `flotilla store`. */
+  readonly program?: readonly string[];
+}
+
 interface Seat {
   readonly place: Place;
   plan: MemberPlan;
@@ -63,6 +70,7 @@ export class Stage {
   readonly logs: string[] = [];
   readonly network: Network;
   readonly #directory = mkdtempSync(join(tmpdir(), 'flotilla-chaos-'));
+  readonly #options: StageOptions;
   readonly #seats: Seat[] = [];
   /**
    * The small disk that is mounted on the directory of the last initial member. Undefined if this process may not mount
@@ -75,8 +83,8 @@ export class Stage {
    * Creates a testbed with `size` voting members, without starting them. The teardown of `t` closes it, even if it is
    * still being opened.
    */
-  static async open(t: Teardown, size: number, network: Network): Promise<Stage> {
-    const stage = new Stage(network);
+  static async open(t: Teardown, size: number, network: Network, options: StageOptions = {}): Promise<Stage> {
+    const stage = new Stage(network, options);
     t.teardown(() => stage.close());
     for (let i = 0; i < size; i++) await stage.addSeat('voting');
     const initialCluster = stage.#seats.map(({ plan }, i) => `${plan.name}=${stage.peerUrlOf(i)}`).join();
@@ -86,8 +94,9 @@ export class Stage {
     return stage;
   }
 
-  private constructor(network: Network) {
+  private constructor(network: Network, options: StageOptions) {
     this.network = network;
+    this.#options = options;
   }
 
   /** The members into which faults may be injected: the learners and voters. */
@@ -146,7 +155,7 @@ export class Stage {
     this.#refuseOnceClosed();
     const dataDir = join(this.#directory, name, 'data');
     mkdirSync(dirname(dataDir), { recursive: true });
-    const options = { name, 'data-dir': dataDir, ...memberOptions, ...place.options };
+    const options = { name, 'data-dir': dataDir, ...memberOptions, ...this.#options.flags, ...place.options };
     const plan = { name, clientPort: 0, peerPort: 0, dataDir, options, launcher: place.launcher };
     const seat = { place, plan, standing, process: undefined, runs: 0, isExcused: false, lastWords: undefined };
     this.setFaults(this.#seats.push(seat) - 1, {});
@@ -187,7 +196,7 @@ export class Stage {
     seat.runs++;
     seat.lastWords = undefined;
     const env = { CHAOS_FAULTS: this.#faultsPath(i), NODE_OPTIONS: `--import=${hooks}` };
-    const started = spawnMember(seat.plan, env, [flotillaCommand, 'store']);
+    const started = spawnMember(seat.plan, env, this.#options.program ?? [flotillaCommand, 'store']);
     seat.process = started;
     void started.exited.then((code) => this.#ended(i, started, code));
   }

@@ -23,7 +23,7 @@ const unitTestHeap = [
   '--no-flush-bytecode',
 ] as const;
 
-const isolateScript = join(root, 'test/support/runner/isolate.sh');
+export const isolateScript = join(root, 'test/support/runner/isolate.sh');
 let hasIsolated: boolean | undefined;
 
 /** Returns true if this machine lets `isolate.sh` create its namespaces. */

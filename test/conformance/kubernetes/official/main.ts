@@ -1,4 +1,4 @@
-/** The program of `make conformance`. docs/internals/conformance.md describes its variables. */
+/** The part of `make conformance` that runs Kubernetes' tests. docs/internals/conformance.md describes its variables. */
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
