@@ -15,7 +15,7 @@ import {
 } from '@flotilla/base';
 import { type CallOptions, RpcError, StatusCode } from '@flotilla/wire';
 import type { Endpoint, Endpoints } from './endpoints.ts';
-import { mayHaveHappened, toOperatingError, unknownOutcome } from './errors.ts';
+import { isBusyError, mayHaveHappened, toOperatingError, unknownOutcome } from './errors.ts';
 import type { CallLimits } from './kv-shapes.ts';
 import { type Login, isStaleToken } from './login.ts';
 
@@ -70,6 +70,9 @@ const passingTexts: ReadonlySet<string> = new Set([
   'raft proposal dropped',
 ]);
 
+/** A call leaves a busy member only after this many refusals, because a move also reopens the client's watches. */
+const refusalsPerEndpoint = 6;
+
 const movedText = 'the client has moved to another endpoint';
 
 /**
@@ -103,6 +106,7 @@ export function createCaller(options: CallerOptions): Caller {
       const deadlineMs = clock.monotonicMs() + timeoutMs;
       const leftMs = (): number => deadlineMs - clock.monotonicMs();
       let backoff: Backoff | undefined;
+      let refusals = 0;
       /** The failure that used up most of the time. It says more than the timeout of an attempt that got only the rest. */
       let lasting: RpcError | undefined;
       for (let attempts = 1; ; attempts++) {
@@ -123,11 +127,13 @@ export function createCaller(options: CallerOptions): Caller {
         } catch (error) {
           if (!isPassing(error)) throw verdict(error, repeatable);
           if (limits?.signal?.aborted === true) throw verdict(error, repeatable);
-          if (!innocentTexts.has(error.message)) endpoints.failed(endpoint, error.message);
+          const isBusy = isBusyError(error);
+          const stays = isBusy ? ++refusals % refusalsPerEndpoint !== 0 : innocentTexts.has(error.message);
+          if (!stays) endpoints.failed(endpoint, error.message);
           if (!repeatable && mayHaveHappened(error)) throw verdict(error, repeatable);
-          // Back off only after each full round of endpoints.
+          // Back off only after a refusal, or a full round of endpoints.
           backoff ??= createBackoff({ initialMs: 20, maxMs: 250 }, randomness);
-          const pauseMs = attempts % endpoints.all.length === 0 ? backoff.nextMs() : 0;
+          const pauseMs = isBusy || attempts % endpoints.all.length === 0 ? backoff.nextMs() : 0;
           const failure = error.status === StatusCode.DEADLINE_EXCEEDED ? (lasting ?? error) : error;
           if (pauseMs >= leftMs()) throw verdict(failure, repeatable);
           // oxlint-disable-next-line mechanisms/no-sleep-loop -- it pauses only after a whole round of endpoints, within the call's deadline

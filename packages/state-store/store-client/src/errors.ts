@@ -108,3 +108,6 @@ export function unknownOutcome(error: RpcError): OperatingError {
     { cause: error },
   );
 }
+
+/** Returns true if the member has refused the call because it is overloaded. */
+export const isBusyError = (error: RpcError): boolean => error.message === busyText;

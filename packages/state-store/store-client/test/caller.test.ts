@@ -104,3 +104,22 @@ t.test('a call stops waiting for a connection to a dead member when the client m
   await clock.advance(250);
   t.strictSame(outcomes, ['done']);
 });
+
+t.test('a call stays with a busy member for five refusals, and then tries another', async (t) => {
+  const clock = createManualClock();
+  const leftAt: number[] = [];
+  let attempts = 0;
+  const endpoints = { all: [{}, {}], current: () => ({ isConnected: true }), failed: () => leftAt.push(attempts) };
+  const options = { endpoints, clock, randomness: { next: () => 0.5 }, timeoutMs: 3000, attemptTimeoutMs: 1000 };
+  const refusal = new RpcError(StatusCode.UNAVAILABLE, 'there is no connection available');
+  const attempt = () => (++attempts <= 8 ? Promise.reject(refusal) : Promise.resolve('done'));
+  const outcome = createCaller(options as never).call({
+    repeatable: false,
+    needsLeader: true,
+    attempt,
+    limits: undefined,
+  });
+  await clock.advance(3000);
+  t.equal(await outcome, 'done');
+  t.strictSame(leftAt, [6]);
+});
