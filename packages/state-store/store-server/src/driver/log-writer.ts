@@ -13,6 +13,7 @@ export interface LogWriterOptions {
   /** Whether a short write may block the member's event loop. */
   readonly mayBlock: () => boolean;
   readonly isStarved: () => boolean;
+  readonly onBlocked: (durationMs: number) => void;
   /** Replaces the applied state with a received snapshot. */
   readonly install: (snapshot: SnapshotMeta) => Promise<void>;
   readonly onSynced: (ready: Ready) => void;
@@ -79,9 +80,13 @@ export class LogWriter {
     if (entries.length === 0 && !hardState) return undefined;
     // A batch of one entry suggests a single client. The member then has nothing else to do, so it may write
     // synchronously and block the event loop. A starved member would wait for a CPU twice more if it used the thread.
-    const { log, mayBlock, isStarved } = this.#options;
+    const { log, clock, mayBlock, isStarved, onBlocked } = this.#options;
     const batch = { hardState, entries };
-    return (entries.length === 1 || isStarved()) && mayBlock() ? log.appendNow(batch) : log.append(batch);
+    if (!((entries.length === 1 || isStarved()) && mayBlock())) return log.append(batch);
+    const beganMs = clock.monotonicMs();
+    const written = log.appendNow(batch);
+    onBlocked(clock.monotonicMs() - beganMs);
+    return written;
   }
 
   async #install(snapshot: SnapshotMeta, { entries, hardState }: Pick<Ready, 'entries' | 'hardState'>): Promise<void> {

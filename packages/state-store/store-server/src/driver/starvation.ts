@@ -38,6 +38,10 @@ export class Starvation {
   #lastPeriod = 0;
   #slowdown = 1;
   #isStarved = false;
+  /** The time that the member has spent in blocking writes. */
+  #blockedMs = 0;
+  /** The period of the last stall that no blocking write explains. */
+  #unexplainedPeriod = -Infinity;
   #timer: Timer | undefined;
   #stopped = false;
 
@@ -48,7 +52,10 @@ export class Starvation {
   /** Returns the factor by which time limits should grow, from 1 to 10. */
   readonly slowdown = (): number => this.#slowdown;
 
-  /** Returns true from a slowdown of 2 on, until the slowdown is back at 1. */
+  /**
+   * Returns true from a slowdown of 2 on, until the slowdown is back at 1, or blocking writes explain all recent stalls. A
+   * starved member makes more such writes, so a slow disk would otherwise keep it starved for ever.
+   */
   readonly isStarved = (): boolean => this.#isStarved;
 
   /** Reports that a tick or a heartbeat came `lateMs` after it was due. A long delay starts or prolongs the measuring. */
@@ -57,6 +64,9 @@ export class Starvation {
     this.#lastPeriod = this.#period + rememberedPeriods;
     this.#timer ??= this.#startTimer();
   };
+
+  /** Reports that a write has blocked the process. */
+  readonly blocked = (durationMs: number): void => void (this.#blockedMs += durationMs);
 
   stop(): void {
     this.#stopped = true;
@@ -69,16 +79,17 @@ export class Starvation {
 
   #startTimer(): Timer {
     const { clock, tickMs, cpuMs = () => 0 } = this.#options;
-    const [setMs, cpuBeforeMs] = [clock.monotonicMs(), cpuMs()];
+    const [setMs, cpuBeforeMs, blockedBeforeMs] = [clock.monotonicMs(), cpuMs(), this.#blockedMs];
     const ring = (): void => {
       const elapsedMs = clock.monotonicMs() - setMs;
-      this.#record(cpuMs() - cpuBeforeMs > maxCpuShare * elapsedMs ? 0 : elapsedMs - tickMs);
+      const stallMs = cpuMs() - cpuBeforeMs > maxCpuShare * elapsedMs ? 0 : elapsedMs - tickMs;
+      this.#record(stallMs, this.#blockedMs - blockedBeforeMs);
       this.#timer = this.#period < this.#lastPeriod ? this.#startTimer() : undefined;
     };
     return clock.after(tickMs, ring, { unref: true });
   }
 
-  #record(stallMs: number): void {
+  #record(stallMs: number, blockedMs: number): void {
     const now = ++this.#period;
     const slowdown = this.#slowdownFor(stallMs);
     this.#stalls = this.#stalls.filter(({ period }) => now - period < rememberedPeriods);
@@ -90,7 +101,9 @@ export class Starvation {
       longest = Math.max(longest, stall.slowdown);
     }
     this.#slowdown = second;
-    this.#report(this.#isStarved ? second > 1 : second >= starvedSlowdown);
+    if (this.#slowdownFor(stallMs - blockedMs) > 1) this.#unexplainedPeriod = now;
+    const lacksCpu = now - this.#unexplainedPeriod < rememberedPeriods;
+    this.#report(lacksCpu && (this.#isStarved ? second > 1 : second >= starvedSlowdown));
   }
 
   #report(isStarved: boolean): void {

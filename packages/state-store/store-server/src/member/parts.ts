@@ -309,6 +309,7 @@ function createWriter(
     // stalls must still be able to transfer leadership.
     mayBlock: () => raft.role === 'follower',
     isStarved: starvation.isStarved,
+    onBlocked: starvation.blocked,
     async install(snapshot) {
       await snapshotReceiver.install(snapshot);
       const { config } = machine.store.membership;

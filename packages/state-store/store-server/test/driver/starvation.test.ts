@@ -62,3 +62,14 @@ t.test('a stopped member measures no stalls', async (t) => {
   starvation.suspect(300);
   t.equal(clock.pending, 0);
 });
+
+t.test('a member is no longer starved once its blocking writes explain all of its stalls', async (t) => {
+  const { starvation, reports, delay } = start();
+  starvation.suspect(300);
+  await delay([300, 300]);
+  for (let round = 0; round < 11; round++) {
+    starvation.blocked(300);
+    await delay([300, ...Array.from({ length: 9 }, () => 0)]);
+  }
+  t.strictSame(reports, [true, false]);
+});
