@@ -8,6 +8,7 @@ export const catalog: Readonly<Record<string, () => Promise<{ readonly benchmark
   commands: () => import('./commands.ts'),
   build: () => import('./build.ts'),
   failover: () => import('./failover.ts'),
+  starved: () => import('./starved.ts'),
   idle: () => import('./idle.ts'),
   namespace: () => import('./controllers/namespace.ts'),
   'idle-controllers': () => import('./controllers/idle.ts'),
