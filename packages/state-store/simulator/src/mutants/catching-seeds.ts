@@ -40,6 +40,8 @@ export const catchingSeeds: Readonly<Record<string, number>> = {
   'a torn write leaves the commit index of entries that it was to bring': 110,
   'a late append cuts off what follows it': 33,
   'a follower lets leases end by its own clock': 5,
+  'a starved member keeps its time limits': 8,
+  'a member that was starved keeps its longer time limits': 8,
   'evidence of a dead process is taken for proof': 42,
   'half of the members is a majority': 3,
   'a compaction takes the newest version along': 1,

@@ -264,6 +264,20 @@ export const mutants: readonly Mutant[] = [
     replace: 'if (false) {',
   },
   {
+    name: 'a starved member keeps its time limits',
+    file: 'store-server/dist/driver/starvation.js',
+    find: 'this.#slowdown = second;',
+    replace: '',
+    profile: 'starved',
+  },
+  {
+    name: 'a member that was starved keeps its longer time limits',
+    file: 'store-server/dist/driver/starvation.js',
+    find: 'now - period < rememberedPeriods',
+    replace: 'true',
+    profile: 'starved',
+  },
+  {
     name: 'evidence of a dead process is taken for proof',
     file: 'raft/dist/raft-member.js',
     find: 'this.#member.leader = noNode;',
