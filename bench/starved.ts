@@ -84,7 +84,10 @@ const overloaded: Load = async (scope, side, scale) => {
   const endedMs = performance.now();
   await until('every put has ended', () => puts.ended === puts.sent);
   return [
-    [{ name: 'overload: rate kept', unit: 'times', goal: { of: 'median', is: 'at least', bound: 0.8 } }, kept / best],
+    [
+      { name: 'overload: rate kept', unit: '%', goal: { of: 'median', is: 'at least', bound: 80 } },
+      (100 * kept) / best,
+    ],
     [
       { name: 'overload: last response', unit: 'ms', goal: { of: 'median', is: 'at most', bound: 2000 } },
       performance.now() - endedMs,
