@@ -40,8 +40,9 @@ export interface AuditedRequest {
   /**
    * Writes the final audit event of the request. Calls after the first are ignored.
    * @param failure the Status that was returned, if the request failed.
+   * @returns a promise if the response must wait for the event. It never rejects.
    */
-  complete(code: number, failure?: Status): void;
+  complete(code: number, failure?: Status): Promise<void> | undefined;
 }
 
 export interface Auditor {
@@ -73,8 +74,8 @@ export function createAuditor(policy: AuditPolicy, log: AuditLog, clock: Clock):
       let requestObject: unknown;
       let responseObject: unknown;
       let isComplete = false;
-      const write = (stage: AuditStage, responseStatus?: object): void => {
-        if (omitStages.includes(stage)) return;
+      const write = (stage: AuditStage, responseStatus?: object): Promise<void> | undefined => {
+        if (omitStages.includes(stage)) return undefined;
         const event = {
           ...about,
           stage,
@@ -88,14 +89,15 @@ export function createAuditor(policy: AuditPolicy, log: AuditLog, clock: Clock):
           ...(Object.keys(annotations).length > 0 && { annotations }),
         };
         try {
-          log.write(`${stringifyExactJson(event)}\n`);
+          return log.write(`${stringifyExactJson(event)}\n`);
         } catch (error) {
           log.reportLoss(errorMessageOf(error));
+          return undefined;
         }
       };
       const shown = (object: unknown): unknown => (omitManagedFields ? withoutManagedFields(object) : object);
 
-      if (call.user) write('RequestReceived');
+      let written = call.user && write('RequestReceived');
       return {
         id: about.auditID,
         impersonated: (user) => void (impersonatedUser = userInfo(user)),
@@ -112,15 +114,17 @@ export function createAuditor(policy: AuditPolicy, log: AuditLog, clock: Clock):
         answered(object) {
           if (level === 'RequestResponse') responseObject = shown(object());
         },
-        started: (code) => write('ResponseStarted', { metadata: {}, code }),
+        started: (code) => void write('ResponseStarted', { metadata: {}, code }),
         complete(code, failure) {
-          if (isComplete) return;
+          if (isComplete) return written;
           isComplete = true;
           if (failure?.reason === 'Forbidden') annotations[decisionKey] ??= 'forbid';
           const { status, message, reason } = failure ?? {};
           // As in Kubernetes, a failed authentication has one event, at the stage ResponseStarted.
           const stage = call.user ? 'ResponseComplete' : 'ResponseStarted';
-          write(stage, { metadata: {}, ...(failure && { status, message, reason }), code });
+          // A policy may omit this stage, and the response then waits for the first event.
+          written = write(stage, { metadata: {}, ...(failure && { status, message, reason }), code }) ?? written;
+          return written;
         },
       };
     },

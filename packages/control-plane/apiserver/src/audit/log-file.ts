@@ -1,6 +1,6 @@
 /**
- * Writes the audit log, with one line for each event. An event is either written, or its loss is logged and counted. The
- * write is synchronous, so a process that is killed after a response has already written that response's event.
+ * Writes the audit log, with one line for each event. An event is either written, or its loss is logged and counted. A
+ * response waits for that, so a kill after the response can't lose its event.
  *
  * Each process of an API server appends its own events to the file, so that none depends on another's health. The
  * primary is the log's _owner_: it alone rotates the file, and it alone writes to a pipe, where lines could interleave.
@@ -22,12 +22,13 @@ import {
   errorMessageOf,
   markHandled,
   retry,
+  within,
 } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
 import { type AuditLogOptions, setAside, tidyBackups } from './rotation.ts';
 
 export interface AuditLogOwner {
-  /** Resolves when the line is written to the log's pipe. */
+  /** Resolves when the line is written to the log's pipe, or its loss is reported. */
   writeToPipe(line: string): Promise<void>;
   /** Rotates the file if it has reached its maximum size. */
   rotate(): Promise<void>;
@@ -35,7 +36,8 @@ export interface AuditLogOwner {
 }
 
 export interface AuditLog extends AuditLogOwner {
-  write(line: string): void;
+  /** A file is written at once. For a pipe, it returns a promise that resolves when the event is written or lost. */
+  write(line: string): Promise<void> | undefined;
   /** Logs and counts the loss of one event. */
   reportLoss(reason: string): void;
   /** Waits for the events that a pipe has not yet taken, and for a rotation. */
@@ -58,6 +60,9 @@ const waitingMaxBytes = 64 * 1024 * 1024;
 const quietMs = 1_000;
 /** The events that wait this long for a named pipe to get a reader are lost. */
 const readerWaitMs = 1_000;
+/** The events that wait this long for a slow reader are lost, so that a stuck reader does not stop the server. */
+const slowReaderWaitMs = 5_000;
+const tooSlow = "the pipe's reader is too slow";
 
 /**
  * Checks that the audit log file can be opened for writing, so that the API server does not start without its
@@ -94,16 +99,17 @@ export function openAuditLog(options: AuditLogOptions, context: AuditLogContext)
   return {
     write(line) {
       generated.add();
+      if (pipe) return pipe.write(line).catch(onError);
       try {
-        if (pipe) pipe.write(line).catch(onError);
-        else file.append(line);
+        file.append(line);
       } catch (error) {
         onError(error);
       }
+      return undefined;
     },
     countLoss,
     reportLoss,
-    writeToPipe: async (line) => await pipe?.write(line),
+    writeToPipe: async (line) => await pipe?.write(line).catch(onError),
     rotate: async () => file.append(''),
     async close() {
       await (pipe ?? file).close();
@@ -195,15 +201,18 @@ class LogFile {
 }
 
 /**
- * Standard output or a named pipe, which stays open because its reader would otherwise see the end of the log. A stream
- * writes synchronously while the pipe has room, and buffers the rest.
+ * Standard output or a named pipe, which stays open because its reader would otherwise see the end of the log. The
+ * stream gets one line at a time, because a line can't be taken back from it. Only that line waits without a time limit.
  */
 class LogPipe {
   readonly #path: string;
   readonly #clock: Clock;
   readonly #owner: AuditLogOwner | undefined;
   readonly #writes = new Set<Promise<void>>();
+  readonly #lock = createLock();
   #waitingBytes = 0;
+  /** When the stream got the line that it is writing. Infinity if it is idle. */
+  #busySinceMs = Infinity;
   #stream: Writable | Promise<Writable> | undefined;
 
   constructor(path: string, { owner, clock }: AuditLogContext) {
@@ -233,9 +242,23 @@ class LogPipe {
   }
 
   async #send(line: string): Promise<void> {
-    this.#stream ??= this.#open();
-    const stream = this.#stream instanceof Promise ? await this.#stream : this.#stream;
-    await new Promise<void>((resolve, reject) => stream.write(line, (error) => (error ? reject(error) : resolve())));
+    const clock = this.#clock;
+    if (clock.monotonicMs() - this.#busySinceMs >= slowReaderWaitMs) throw new Error(tooSlow);
+    const stream = await (this.#stream ??= this.#open());
+    // The line is taken either by the stream or by the time limit, whichever comes first.
+    const waiting = [line];
+    const sent = this.#lock(() => this.#writeLine(stream, waiting.pop()));
+    await within(sent, { clock, timeoutMs: slowReaderWaitMs });
+    if (waiting.pop() !== undefined) throw new Error(tooSlow);
+    await sent;
+  }
+
+  async #writeLine(stream: Writable, line: string | undefined): Promise<void> {
+    if (line === undefined) return;
+    this.#busySinceMs = this.#clock.monotonicMs();
+    const error = await new Promise<Error | null | undefined>((resolve) => stream.write(line, resolve));
+    this.#busySinceMs = Infinity;
+    if (error) throw error;
   }
 
   /**

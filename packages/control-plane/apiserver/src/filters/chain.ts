@@ -256,7 +256,7 @@ export class FilteredRequest<Info extends RequestInfo> {
     if (this.#isComplete) return;
     this.#isComplete = true;
     const { filters, head, startedMs, queuedMs } = this.#call;
-    this.audited?.complete(code, failure);
+    void this.audited?.complete(code, failure);
     this.#longRunning?.add(-1);
     filters.metrics.completed({
       method: head.method,

@@ -140,6 +140,7 @@ export class FilteredCalls {
     const request = await this.#nonResource(context, as);
     try {
       const response = await handle(await request.run());
+      if (request.audited) await request.audited.complete(200);
       request.complete(200);
       return response;
     } catch (error) {

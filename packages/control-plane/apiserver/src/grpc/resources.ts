@@ -170,6 +170,7 @@ async function serve<Response>(
       bytes,
     } = await handle({ user, impersonator, info, audited, signal, hold: call.seat?.hold });
     request.responseBytes = bytes;
+    if (audited) await audited.complete(code);
     request.complete(code);
     return response;
   } catch (error) {

@@ -100,7 +100,7 @@ async function serve(options: ListenerOptions, { request, response, running }: S
       await sendStream(response, answer, { signal: controller.signal, clock });
     } else {
       // The event is written first, so that a crash can't lose it after the client has its response.
-      audited?.complete(answer.code, failure);
+      if (audited) await audited.complete(answer.code, failure);
       filtered.responseBytes = await sendWhole(request, response, answer, {
         clock,
         memory: options.filters.flow.memory,

@@ -12,15 +12,17 @@ import {
   rmSync,
   utimesSync,
   writeFileSync,
+  writeSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { gunzipSync } from 'node:zlib';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { apiServerOptionTable, apiServerOptions } from '@flotilla/apiserver';
-import { createManualClock, parseOptions, silentLogger, systemClock } from '@flotilla/base';
+import { createManualClock, parseOptions, silentLogger, systemClock, tolerate } from '@flotilla/base';
 import { Metrics } from '@flotilla/base/metrics';
+import { until } from '@flotilla/base/test/support/until';
 import { type AuditLog, openAuditLog } from '../../dist/audit/log-file.js';
 import { readAuditPolicy } from '../../dist/audit/policy.js';
 import { diskFiles } from '../../dist/config/file-source.js';
@@ -259,7 +261,7 @@ t.test('the audit log is rotated at its size limit, and backups beyond maxBackup
   const options = { path, maxSizeBytes: 100, maxAgeMs: 0, maxBackups: 2, compress: true };
   const log = openAuditLog(options, { clock, logger: silentLogger, metrics: new Metrics() });
   for (let index = 0; index < 5; index++) {
-    log.write(`${String(index).repeat(80)}\n`);
+    void log.write(`${String(index).repeat(80)}\n`);
     // The clock is advanced because each rotated file is named by its timestamp.
     await clock.advance(1_000);
     await log.close();
@@ -286,7 +288,7 @@ t.test('audit log rotation deletes backups older than the maximum age and leaves
   };
   const log = openAuditLog(options, { clock: systemClock, logger: silentLogger, metrics: new Metrics() });
   for (const line of ['one\n', 'two\n']) {
-    log.write(line);
+    void log.write(line);
     await log.close();
   }
   t.match(readdirSync(place).toSorted().join(' '), /^audit-20[^0]\S+ audit-other.log audit-policy.yaml audit.log$/u);
@@ -310,7 +312,7 @@ t.test('processes that share a rotated and compressed audit log write each event
   const fill = async (log: AuditLog, name: number) => {
     for (let index = 0; index < 100; index++) {
       written.push(`${name} ${index} ${'x'.repeat(1_000)}`);
-      log.write(`${written.at(-1)}\n`);
+      void log.write(`${written.at(-1)}\n`);
       await setImmediate();
     }
   };
@@ -352,7 +354,7 @@ function openObservedLog(path: string, owner?: AuditLog) {
 
 t.test('audit events whose write fails are logged and counted', async (t) => {
   const { log, losses, metrics } = openObservedLog(directory);
-  for (const line of ['one\n', 'two\n', 'three\n']) log.write(line);
+  for (const line of ['one\n', 'two\n', 'three\n']) void log.write(line);
   t.match(losses, [{ events: 1, reason: /EISDIR/u }], 'the first loss is logged at once');
   await log.close();
   t.match(losses[1], { events: 2, reason: /EISDIR/u });
@@ -365,7 +367,7 @@ t.test('audit events whose write fails are logged and counted', async (t) => {
 t.test("the primary counts a worker's lost audit events, so that the count outlives the worker", async (t) => {
   const primary = openObservedLog(directory);
   const worker = openObservedLog(directory, primary.log);
-  worker.log.write('one\n');
+  void worker.log.write('one\n');
   await worker.log.close();
   t.match(worker.losses, [{ events: 1 }]);
   t.same((await primary.counts())[1], ['apiserver_audit_error_total', 1]);
@@ -381,11 +383,11 @@ t.test('a named pipe gets the events of all processes, and those that overflow i
   const read = () => buffer.toString('utf8', 0, readSync(reader, buffer));
   const { log, losses, counts } = openObservedLog(path);
   const worker = openObservedLog(path, log).log;
-  worker.write('one\n');
+  void worker.write('one\n');
   await worker.close();
-  log.write('two\n');
-  t.equal(read(), 'one\ntwo\n', 'an open pipe with room is written synchronously');
-  log.write('x'.repeat(64 * 1024 * 1024 + 1));
+  await log.write('two\n');
+  t.equal(read(), 'one\ntwo\n');
+  void log.write('x'.repeat(64 * 1024 * 1024 + 1));
   await log.close();
   t.same(losses, [{ events: 1, reason: 'the buffer is full' }]);
   t.same((await counts())[1], ['apiserver_audit_error_total', 1]);
@@ -395,13 +397,72 @@ t.test('an event for a named pipe without a reader is counted as lost, and does 
   const path = join(directory, 'unread-pipe');
   execFileSync('mkfifo', [path]);
   const { log, losses, clock } = openObservedLog(path);
-  log.write('one\n');
+  void log.write('one\n');
   await clock.advance(1000);
   t.match(losses, [{ events: 1, reason: /ENXIO/u }]);
   const reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
   t.teardown(() => closeSync(reader));
-  log.write('two\n');
+  void log.write('two\n');
   await log.close();
   const buffer = Buffer.alloc(100);
   t.equal(buffer.toString('utf8', 0, readSync(reader, buffer)), 'two\n', 'a later reader gets the later events');
+});
+
+/** Creates a named pipe that is full. `read` makes room in it, and returns all the events that have arrived so far. */
+function openFullPipe(t: Test, name: string) {
+  const path = join(directory, name);
+  execFileSync('mkfifo', [path]);
+  const descriptor = openSync(path, constants.O_RDWR | constants.O_NONBLOCK);
+  t.teardown(() => closeSync(descriptor));
+  while (tolerate(['EAGAIN'], () => writeSync(descriptor, ' '.repeat(4096))));
+  const buffer = Buffer.alloc(1 << 20);
+  let text = '';
+  const read = (): string =>
+    (text += buffer.toString('utf8', 0, tolerate(['EAGAIN'], () => readSync(descriptor, buffer)) ?? 0)).trimStart();
+  return { path, read };
+}
+
+t.test('a write is acknowledged only when a slow pipe has taken its audit event', async (t) => {
+  const { path, read } = openFullPipe(t, 'slow-pipe');
+  const file = join(directory, 'writes.yaml');
+  const rules = [{ level: 'Metadata', users: ['admin'], verbs: ['create'] }];
+  writeFileSync(file, JSON.stringify({ apiVersion: 'audit.k8s.io/v1', kind: 'Policy', rules }));
+  const log = { path, maxSizeBytes: 0, maxAgeMs: 0, maxBackups: 0, compress: false };
+  const audit = { policy: await readAuditPolicy(file, diskFiles), log };
+  const cluster = await startCluster({ audit, clock: createManualClock() });
+  const [client, grpc] = [cluster.client(), grpcClient(cluster, cluster.admin)];
+  t.teardown(() => (grpc.close(), cluster.stop()));
+  const ref = { group: '', version: 'v1', resource: 'configmaps', namespace: 'default' };
+  let acknowledged = 0;
+  const writes = [
+    client.create(configMaps, configMap('by-rest')),
+    grpc.resources.Create({ ref, object: Buffer.from(JSON.stringify(configMap('by-grpc'))) }),
+  ].map((write) => write.then(() => acknowledged++));
+  for (const name of ['by-rest', 'by-grpc'])
+    await until(async () => (await client.get(`${configMaps}/${name}`)).code === 200);
+  await grpc.resources.List({ ref });
+  t.equal(acknowledged, 0);
+  read();
+  await Promise.all(writes);
+  for (const name of ['by-rest', 'by-grpc']) t.match(read(), new RegExp(`"ResponseComplete".*"${name}"`, 'u'));
+});
+
+t.test('the events that wait 5 s for a stuck reader are counted as lost, and later ones do not wait', async (t) => {
+  const { path, read } = openFullPipe(t, 'stuck-pipe');
+  const { log, losses, counts, clock } = openObservedLog(path);
+  const worker = openObservedLog(path, log).log;
+  const [first, second] = [log.write('one\n'), worker.write('two\n')];
+  await setImmediate();
+  await clock.advance(4_999);
+  t.same(losses, []);
+  await clock.advance(1);
+  await second;
+  t.same(losses, [{ events: 1, reason: "the pipe's reader is too slow" }]);
+  await worker.write('three\n');
+  t.same((await counts())[1], ['apiserver_audit_error_total', 2]);
+  read();
+  await first;
+  await worker.write('four\n');
+  t.equal(read(), 'one\nfour\n', 'exactly the lost events are missing');
+  await log.close();
 });
