@@ -16,8 +16,9 @@ export async function testKeys(t: Test, store: Members): Promise<void> {
     await client.put('ids', `{${ids},"n":1}`);
     await client.json<{ n: number }>().update('ids', (value) => ({ ...value, n: 2 }));
     t.equal(await client.get('ids'), `{${ids},"n":2}`, 'an update keeps the integers that it does not touch');
-    await client.json().put('ids', [2 ** 60, 1e21]);
-    t.strictSame(await client.json().get('ids'), [2n ** 60n, 1e21]);
+    await client.put('ids', '{"big":[1e20,1152921504606846976.0,100000000000000000000]}');
+    await client.json<object>().update('ids', (value) => ({ ...value, n: 2 }));
+    t.strictSame(await client.json().get('ids'), { big: [1e20, 2 ** 60, 10n ** 20n], n: 2 }, 'and the type of each');
     await client.delete('ids');
     await t.rejects(client.json().get('é/b'), { code: 'ETCD_INVALID_VALUE', message: /é\/b/ });
     const invalid = { code: 'ETCD_INVALID_ARGUMENT' };

@@ -84,11 +84,36 @@ export function stringifyExactJson(
   } catch (error) {
     if (!(error instanceof TypeError)) throw error;
   }
+  return stringifyWithTokens(value, (part) => (typeof part === 'bigint' ? String(part) : undefined), replacer, indent);
+}
+
+/**
+ * The inverse of `parseUnboundedJson`. A number beyond 2^53 is written with an exponent, because its plain digits would be
+ * read back as a bigint.
+ */
+export function stringifyUnboundedJson(value: unknown): string | undefined {
+  const text = stringifyExactJson(value) as string | undefined;
+  if (text === undefined || !mayHaveLargeInteger(text)) return text;
+  return stringifyWithTokens(value, (part) => {
+    if (typeof part === 'bigint') return String(part);
+    const isLarge = typeof part === 'number' && Number.isInteger(part) && !Number.isSafeInteger(part);
+    return isLarge ? part.toExponential() : undefined;
+  });
+}
+
+/** @param formatNumber returns the JSON of a number that `JSON.stringify` must not write, and otherwise undefined */
+function stringifyWithTokens(
+  value: unknown,
+  formatNumber: (part: unknown) => string | undefined,
+  replacer?: (key: string, part: unknown) => unknown,
+  indent?: number,
+): string {
   // The marker is random, so that no string in the value can imitate it.
   const marker = crypto.getRandomValues(new Uint32Array(4)).join('_');
   const mark = (key: string, given: unknown): unknown => {
     const part = replacer ? replacer(key, given) : given;
-    return typeof part === 'bigint' ? `${marker}:${part}` : part;
+    const token = formatNumber(part);
+    return token === undefined ? part : `${marker}:${token}`;
   };
-  return JSON.stringify(value, mark, indent).replace(new RegExp(`"${marker}:(-?\\d+)"`, 'g'), '$1');
+  return JSON.stringify(value, mark, indent).replace(new RegExp(`"${marker}:([^"]+)"`, 'g'), '$1');
 }

@@ -62,6 +62,7 @@ export {
   parseExactJson,
   parseUnboundedJson,
   stringifyExactJson,
+  stringifyUnboundedJson,
   toJsonNumber,
 } from './exact-json.ts';
 export { redact } from './observability/redact.ts';

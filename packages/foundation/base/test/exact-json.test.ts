@@ -1,5 +1,11 @@
 /** Tests that 64-bit integers are parsed and serialized exactly, in JSON and in YAML. */
-import { mayHaveLargeInteger, parseExactJson, stringifyExactJson } from '@flotilla/base';
+import {
+  mayHaveLargeInteger,
+  parseExactJson,
+  parseUnboundedJson,
+  stringifyExactJson,
+  stringifyUnboundedJson,
+} from '@flotilla/base';
 import { formatYaml } from '@flotilla/base/format-yaml';
 import { parseYaml } from '@flotilla/base/parse-yaml';
 import t from 'tap';
@@ -40,4 +46,11 @@ t.test('digests, timestamps and fractions with many digits take the fast path', 
 t.test('YAML keeps large integers', async (t) => {
   const { value } = parseYaml('a: 0x7fffffffffffffff\nb: -9007199254740993\nc: 7');
   t.equal(formatYaml(value), 'a: 9223372036854775807\nb: -9007199254740993\nc: 7\n');
+});
+
+void t.test('stringifyUnboundedJson keeps the value and the type of every number', async (t) => {
+  const numbers = [1e20, -1e20, 1e21, 2 ** 53, 2 ** 53 - 1, 2 ** 60, 2 ** 60 + 256, 0.1234567890123456];
+  for (const value of [...numbers, 10n ** 20n, -(2n ** 53n), [numbers, { id: 2n ** 64n, text: '1e20' }]])
+    t.strictSame(parseUnboundedJson(stringifyUnboundedJson(value) ?? ''), value);
+  t.equal(stringifyUnboundedJson([1e20, 2 ** 53 - 1, Infinity]), '[1e+20,9007199254740991,null]');
 });

@@ -1,12 +1,6 @@
 /** Translates between a caller's keys and values and the store's bytes. */
 import { isUint8Array } from 'node:util/types';
-import {
-  decodeUtf8,
-  errorMessageOf,
-  parseUnboundedJson,
-  stringifyExactJson,
-  mayHaveLargeInteger,
-} from '@flotilla/base';
+import { decodeUtf8, errorMessageOf, parseUnboundedJson, stringifyUnboundedJson } from '@flotilla/base';
 import type { BytesLike, KeyValue } from '@flotilla/store-client';
 import type { Entry, KeyBounds, Skipping } from './api.ts';
 import type { Connection } from './connection.ts';
@@ -46,16 +40,12 @@ export const bytesCodec: Codec<Uint8Array> = {
   decode: (bytes) => Buffer.from(bytes),
 };
 
-/** JavaScript prints 2^60 as 1152921504606847000, which would be read back as another integer. From 1e21 on, it prints a float. */
-const withAllDigits = (_key: string, part: unknown): unknown =>
-  typeof part === 'number' && Math.abs(part) > Number.MAX_SAFE_INTEGER && Math.abs(part) < 1e21 ? BigInt(part) : part;
-
 export function jsonCodec<T>(parse = (value: unknown) => value as T): Codec<T> {
   return {
     encode(value) {
-      const text: unknown = stringifyExactJson(value);
+      const text = stringifyUnboundedJson(value);
       checkArgument(typeof text === 'string', `JSON cannot represent a value of type ${typeof value}`);
-      return mayHaveLargeInteger(text) ? stringifyExactJson(value, withAllDigits) : text;
+      return text;
     },
     decode: (bytes) => parse(parseUnboundedJson(decodeUtf8(bytes))),
   };
