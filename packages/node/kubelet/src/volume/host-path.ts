@@ -4,7 +4,7 @@
  *
  * Tutorials use paths such as /mnt/data, which a non-root user cannot create. A node that is not a whole machine, such
  * as a node of a local cluster, then substitutes a directory inside its own state directory, much like a node of kind
- * or minikube. A substitute that has files stays in use until the path on the machine has files too.
+ * or minikube. A substitute that has files stays in use until the path on the machine has one of those files.
  */
 import {
   type Dirent,
@@ -16,11 +16,11 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join, relative, resolve } from 'node:path';
 import type { HostPathVolumeSource, Pod } from '@flotilla/api';
 import type { EventDraft } from '@flotilla/api-client';
 import { OperatingError, errorCodeOf, tolerate } from '@flotilla/base';
-import { isBelow, readJson, userName } from '@flotilla/linux';
+import { isBelow, readJson, userName, writeJson } from '@flotilla/linux';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { type NodeDirectories, isDraDriver, locateDriverPath, locateHostPath } from './node-directories.ts';
 
@@ -74,6 +74,7 @@ export function createHostPaths({ nodeDirectories, recordEvent }: HostPathsOptio
       { ...source, path: isDraDriver(pod) ? locateDriverPath(located, nodeDirectories) : located },
       nodeDirectories.hostPaths,
     );
+    if (event?.reason === 'HostPathOnNode') recordSubstitute(path, nodeDirectories.hostPaths);
     if (event && !reported.has(event.message)) {
       reported.add(event.message);
       recordEvent(pod, event);
@@ -107,7 +108,7 @@ function prepareHostPath({ path, type = '' }: HostPathVolumeSource, nodeRoot: st
   // A missing path without a type becomes a directory, as with other container runtimes.
   const kind: HostPathType = types[type] ?? { make: makeDirectory, what: '' };
   const own = nodeRoot === undefined ? undefined : join(nodeRoot, resolve('/', path));
-  const isInUse = own !== undefined && resolve(path) !== '/' && hasFiles(own);
+  const isInUse = nodeRoot !== undefined && own !== undefined && resolve(path) !== '/' && hasFiles(own);
   // Creating the path on the machine, which may have become possible, would hide the files of its substitute.
   const problem = findOrMake(path, isInUse ? { what: kind.what } : kind);
   if (problem === undefined) {
@@ -118,7 +119,7 @@ function prepareHostPath({ path, type = '' }: HostPathVolumeSource, nodeRoot: st
       const message = `The hostPath ${path} exists on the machine, but is empty, so the pod keeps its files in ${own}. To use the machine's path, stop the pod and move them there`;
       return { path: own, event: { type: 'Warning', reason: 'HostPathOnNode', message } };
     }
-    refuseUnrelated({ path, own });
+    refuseUnrelated({ path, own }, nodeRoot);
     const message = `The hostPath ${path} now exists on the machine, and is mounted from there. The files that pods wrote before it existed are still in ${own}`;
     return { path, event: { type: 'Warning', reason: 'HostPathOnMachine', message } };
   }
@@ -189,13 +190,26 @@ function listEntries(directory: string): readonly Dirent[] | undefined {
   );
 }
 
+/** Returns the substitutes that pods have mounted, relative to `nodeRoot`, so that the state directory can be moved. */
+function listSubstitutes(nodeRoot: string): readonly string[] {
+  return readJson(`${nodeRoot}.json`, (value): value is string[] => Array.isArray(value)) ?? [];
+}
+
+function recordSubstitute(own: string, nodeRoot: string | undefined): void {
+  if (nodeRoot === undefined) return;
+  const [known, name] = [listSubstitutes(nodeRoot), relative(nodeRoot, own)];
+  if (!known.includes(name)) writeJson(`${nodeRoot}.json`, [...known, name]);
+}
+
 /**
- * Throws if a directory has appeared on the machine after its substitute, and has none of the substitute's files. An older
- * directory is fine: its substitute exists only as the parent of another path's.
+ * Throws if a directory on the machine has none of its substitute's files, unless `own` is only the parent of another
+ * path's substitute. Version 0.2.0 recorded no substitutes, so a directory that is younger than `own` is refused too.
  */
-function refuseUnrelated({ path, own }: Record<'path' | 'own', string>): void {
+function refuseUnrelated({ path, own }: Record<'path' | 'own', string>, nodeRoot: string): void {
   const [appearedMs, substitute] = [Math.max(statSync(path).birthtimeMs, lstatSync(path).birthtimeMs), statSync(own)];
-  if (!substitute.isDirectory() || appearedMs <= substitute.birthtimeMs || sharesFile({ path, own })) return;
+  const wasMounted = listSubstitutes(nodeRoot).some((name) => isBelow(own, join(nodeRoot, name)));
+  const hasAppeared = wasMounted || appearedMs > substitute.birthtimeMs;
+  if (!substitute.isDirectory() || !hasAppeared || sharesFile({ path, own })) return;
   throw new OperatingError(
     'MOUNT_FAILED',
     `the hostPath ${path} now exists on the machine, without the files that pods wrote to ${own} before: move them there, or delete that directory`,

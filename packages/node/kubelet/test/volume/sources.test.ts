@@ -1,5 +1,5 @@
 /** Tests how each kind of volume becomes a path and a mount, and the message if it cannot. */
-import { existsSync, mkdirSync, readFileSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import {
   awaitingDataAnnotation,
   keepIdAnnotation,
@@ -481,6 +481,24 @@ t.test("a hostPath that the machine lacks may lie in the node's directory, and t
       [f.path(onNode('own/new')), mapped],
     ],
     [['FileOrCreate', 'none/new'], refused(/is in a directory that does not exist/)],
+  ]);
+});
+
+t.test('a pod does not leave its substitute for an older directory that is moved or mounted there', async (t) => {
+  const f = new Fixture(t);
+  const onNode = (name: string) => `node${f.path(name)}`;
+  for (const name of ['moved/.gitkeep', 'moved/cache/README', 'parent/README']) f.write(`old/${name}`);
+  for (const name of ['empty', 'disk/lost+found']) mkdirSync(f.path(`old/${name}`), { recursive: true });
+  const paths = ['moved', 'empty', 'disk', 'parent/data'];
+  for (const name of paths) f.write(onNode(`${name}/cache/rows`), 'data');
+  for (const name of paths) t.equal(openHostPaths(f, f.path('node'))(['Directory', name]), f.path(onNode(name)));
+  for (const name of ['moved', 'empty', 'disk', 'parent']) renameSync(f.path(`old/${name}`), f.path(name));
+  await checkCases(t, openHostPaths(f, f.path('node')), [
+    [['', 'moved'], refused(/without the files that pods wrote/)],
+    [['', 'moved/cache'], refused(/without the files that pods wrote/)],
+    [['', 'empty'], f.path(onNode('empty'))],
+    [['', 'disk'], f.path(onNode('disk'))],
+    [['', 'parent'], f.path('parent')],
   ]);
 });
 
