@@ -330,7 +330,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
       reportStatus,
       counters: options.metrics.userNamespaced,
     });
-    const pause = runHooks.createPause(pod, nodeRuntime.streaming);
+    const pause = runHooks.createPause(pod, options.freezer);
     const statusOf = statusGenerator({ ...options, prober, sync, resizer, hookFailures, pause });
     return { prober, stops, volumes, sync, pause, statusOf };
   };

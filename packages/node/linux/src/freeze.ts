@@ -7,7 +7,7 @@
 import { once } from 'node:events';
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { OperatingError, errorCodeOf, markHandled, tolerate } from '@flotilla/base';
+import { type Clock, OperatingError, errorCodeOf, markHandled, poll, tolerate } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { readJson, writeJson } from './atomic-file.ts';
 import { lineageOf, mayManageCgroup, readIfThere, readProcessCgroup } from './cgroup.ts';
@@ -62,13 +62,31 @@ export async function whileFrozen<T>(
 
 /** Thaws the cgroups that `whileFrozen` has listed in the file, and removes the file. */
 export function thawRecorded(recordFile: string): void {
-  for (const file of readJson(recordFile, (value): value is string[] => Array.isArray(value)) ?? []) {
-    // The container has exited, and its cgroup is gone.
-    tolerate(['ENOENT', 'ENODEV'], () =>
-      writeFileSync(file, basename(file) === freezerFiles[1] ? 'THAWED' : '0', { flag: 'r+' }),
-    );
-  }
+  for (const file of readJson(recordFile, (value): value is string[] => Array.isArray(value)) ?? []) thawCgroup(file);
   rmSync(recordFile, { force: true });
+}
+
+/**
+ * Freezes a cgroup until `thawCgroup` is called. Returns false if some of its processes still run after 2 s.
+ * @param freezer a result of `findFreezer`
+ */
+export async function freezeCgroup(freezer: string, clock: Clock): Promise<boolean> {
+  // The request is repeated, because cgroup v1 can miss a new process.
+  const isFrozen = (): boolean => {
+    setFreezer(freezer, { 1: 'FROZEN', 2: '1' });
+    return !/^(?:THAWED|FREEZING|frozen 0)$/m.test(readIfThere(freezer.replace(/freeze$/, 'events')));
+  };
+  return (await poll(isFrozen, { clock, interval: 5, timeoutMs: maxFreezeSeconds * 1000 })) === true;
+}
+
+export function thawCgroup(freezer: string): void {
+  setFreezer(freezer, { 1: 'THAWED', 2: '0' });
+}
+
+function setFreezer(file: string, byVersion: Readonly<Record<1 | 2, string>>): void {
+  const value = byVersion[basename(file) === freezerFiles[1] ? 1 : 2];
+  // The container has exited, and its cgroup is gone.
+  tolerate(['ENOENT', 'ENODEV'], () => writeFileSync(file, value, { flag: 'r+' }));
 }
 
 /** Returns the control files of the freezers to use, which it records, and the roots of the other containers. */
@@ -92,7 +110,7 @@ const freezerFiles = { 1: 'freezer.state', 2: 'cgroup.freeze' } as const;
  * Returns the control file of the freezer of a container's own cgroup, whose processes may be in cgroups below it. A cgroup
  * that contains this process is never chosen, because it would freeze the watchdog too.
  */
-function findFreezer({ id, roots: [pid] }: FrozenContainer): string | undefined {
+export function findFreezer({ id, roots: [pid] }: FrozenContainer): string | undefined {
   const own = readProcessCgroup('self');
   return (pid === undefined ? [] : readProcessCgroup(pid))
     .flatMap((directory) => lineageOf(directory).find(({ path }) => basename(path).includes(id)) ?? [])

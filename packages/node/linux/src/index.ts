@@ -70,7 +70,7 @@ export {
   stopProcessTrees,
   continueProcessTrees,
 } from './signals.ts';
-export { findCgroupRoots, thawRecorded, whileFrozen } from './freeze.ts';
+export { findCgroupRoots, findFreezer, freezeCgroup, thawCgroup, thawRecorded, whileFrozen } from './freeze.ts';
 export { createSocketFactory } from './socket-factory.ts';
 export { hasSystemd, systemctl, unitArgument, unitString } from './systemd.ts';
 export { peerUid } from './tcp-sockets.ts';

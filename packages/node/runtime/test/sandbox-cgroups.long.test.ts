@@ -93,6 +93,35 @@ for (const top of bareV2.length > 0 ? [delegated, bareV2] : [delegated]) {
   );
 
   await t.test(
+    `cgroup ${version}: a pause sends no signal, lets commands start, and outlives the kubelet`,
+    withCgroups,
+    async (test) => {
+      const bench = await openSandboxBench({ cgroupParent: ownParent(test, top) });
+      test.teardown(() => bench.close());
+      const script = 'trap "echo signalled >>/tmp/log" CONT; while :; do echo tick >>/tmp/log; sleep 0.01; done';
+      const { id, pod, cgroup } = await start(bench, script);
+      let { node } = bench;
+      const readLog = async (): Promise<string> => {
+        const { stdout } = await node.containers.execSync({ container_id: id, cmd: ['cat', '/tmp/log'], timeout: 0 });
+        return Buffer.from(stdout).toString();
+      };
+      await until(async () => (await readLog()) !== '');
+      await node.streaming.setPaused({ container_id: id, paused: true });
+      test.match(read(cgroup, 'freezer.state') + read(cgroup, 'cgroup.events'), /FROZEN|frozen 1/);
+      const paused = await readLog();
+      await node.close();
+      node = await bench.reopen();
+      test.equal(await readLog(), paused);
+      await node.streaming.setPaused({ container_id: id, paused: false });
+      await until(async () => (await readLog()).length > paused.length + 20);
+      test.notMatch(await readLog(), 'signalled');
+      await node.streaming.setPaused({ container_id: id, paused: true });
+      await node.containers.stopContainer({ container_id: id, timeout: 0 });
+      test.same(childCgroupNames(pod), []);
+    },
+  );
+
+  await t.test(
     `cgroup ${version}: no cgroup is left behind when the process that owns a cluster's Linux namespaces is killed`,
     withCgroups,
     async (test) => {

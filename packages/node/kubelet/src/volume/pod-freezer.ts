@@ -6,6 +6,8 @@ import { type TreeWriters, thawRecorded, whileFrozen } from '@flotilla/linux';
 import { podIdentityOf, podUidLabel } from '../pod/pod-identity.ts';
 
 export interface PodFreezer {
+  /** Pauses or resumes a container between two freezes, because the end of a freeze would undo a pause. */
+  readonly setPaused: StreamingService['setPaused'];
   /** Returns undefined if none of the pods has a running container. */
   findWriters(listPods: () => Promise<readonly Pod[]>): Promise<TreeWriters | undefined>;
   /** Runs a probe once its container is not frozen, and repeats it if it has failed during a freeze. */
@@ -15,7 +17,7 @@ export interface PodFreezer {
 /** @param recordFile lists what is frozen, so that the next kubelet can thaw it after a crash */
 export function createPodFreezer(
   runtime: Pick<RuntimeService, 'listContainers'>,
-  streaming: Pick<StreamingService, 'findProcesses'>,
+  streaming: Pick<StreamingService, 'findProcesses' | 'setPaused'>,
   recordFile: string,
 ): PodFreezer {
   thawRecorded(recordFile);
@@ -42,6 +44,7 @@ export function createPodFreezer(
   };
 
   return {
+    setPaused: (request) => withLock(() => streaming.setPaused(request)),
     async findWriters(listPods) {
       const listIds = async (): Promise<readonly string[]> => listContainers(await listPods());
       if ((await listIds()).length === 0) return undefined;

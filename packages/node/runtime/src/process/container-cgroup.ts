@@ -28,6 +28,11 @@ export interface ContainerCgroup {
   limit(resources: LinuxContainerResources, maxPids?: number): void;
   /** Wraps a program so that it joins the cgroup before it does anything else. */
   enter(program: Program): Program;
+  /**
+   * Like `enter`, for a command that must run while the container is frozen. It joins a sibling cgroup, which has the
+   * container's CPU limit, and whose memory counts toward the pod's limit.
+   */
+  enterBeside(program: Program, resources: LinuxContainerResources): Program;
   /** True if the kernel has OOM-killed a process of the container. */
   wasOomKilled(): boolean;
   /**
@@ -52,34 +57,44 @@ const kernelMaxPids = 2 ** 22;
 const joinScript = 'while [ "$1" != -- ]; do echo 0 > "$1" || exit; shift; done; shift; exec "$@"';
 
 export function containerCgroup(pod: Cgroup, id: string, sandbox?: PodSandboxConfig): ContainerCgroup {
-  const own = childCgroup(pod, id);
+  const [own, beside] = [childCgroup(pod, id), childCgroup(pod, `${id}-exec`)];
   return {
     controllers: cgroupControllers(own),
     limit(resources, maxPids) {
-      createCgroup(own);
-      for (const directory of own) {
-        const settings = directory.version === 1 ? v1Settings(resources) : v2Settings(resources);
-        for (const [file, value] of settings) writeCgroupFile([directory], file, value);
-      }
+      createLimited(own, resources);
       if (maxPids !== undefined) writeCgroupFile(own, 'pids.max', Math.min(maxPids + helperPids, kernelMaxPids));
       writeLimits(pod, fittedLimits(pod, sandbox));
     },
-    enter: (program) => ({
-      ...program,
-      file: 'sh',
-      args: ['-c', joinScript, 'sh', ...cgroupJoinFiles(own), '--', program.file, ...program.args],
-    }),
+    enter: (program) => wrapToJoin(own, program),
+    enterBeside(program, resources) {
+      createLimited(beside, { ...resources, memory_limit_in_bytes: 0 });
+      return wrapToJoin(beside, program);
+    },
     wasOomKilled: () =>
       ['memory.events', 'memory.oom_control'].some((file) => /^oom_kill [1-9]/m.test(readCgroupFile(own, file))),
     remove() {
+      const both = [...own, ...beside];
       // `cgroup.kill` exists only on cgroup v2, so on v1 each process is killed individually.
-      writeCgroupFile(own, 'cgroup.kill', 1);
-      for (const pid of processesInCgroup(own.filter(({ version }) => version === 1))) sendSignal(pid, 'SIGKILL');
+      writeCgroupFile(both, 'cgroup.kill', 1);
+      for (const pid of processesInCgroup(both.filter(({ version }) => version === 1))) sendSignal(pid, 'SIGKILL');
       // A process that cgroup v1 has frozen dies only once it is thawed.
       writeCgroupFile(own, 'freezer.state', 'THAWED');
-      return removeCgroup(own);
+      return [own, beside].map(removeCgroup).every(Boolean);
     },
   };
+}
+
+function createLimited(cgroup: Cgroup, resources: LinuxContainerResources): void {
+  createCgroup(cgroup);
+  for (const directory of cgroup) {
+    const settings = directory.version === 1 ? v1Settings(resources) : v2Settings(resources);
+    for (const [file, value] of settings) writeCgroupFile([directory], file, value);
+  }
+}
+
+function wrapToJoin(cgroup: Cgroup, program: Program): Program {
+  const args = ['-c', joinScript, 'sh', ...cgroupJoinFiles(cgroup), '--', program.file, ...program.args];
+  return { ...program, file: 'sh', args };
 }
 
 /** A list of cgroup control files and their values, in the order in which they must be written. */

@@ -26,7 +26,9 @@ import {
   type ProcessIdentity,
   continueProcessTrees,
   exitCodeOfSignal,
+  findFreezer,
   findMarked,
+  freezeCgroup,
   identifyChild,
   isRunning,
   killExiting,
@@ -34,6 +36,7 @@ import {
   parseSignal,
   sendSignal,
   stopProcessTrees,
+  thawCgroup,
   type ServiceOptions,
   outsideService,
 } from '@flotilla/linux';
@@ -174,24 +177,29 @@ export class ContainerProcess {
   }
 
   /**
-   * Stops the container's processes with SIGSTOP, because an ordinary user has no cgroup to freeze. Commands can still be
-   * started in the container.
+   * Freezes the container's cgroup. Without a freezer, it sends SIGSTOP, because a hold by ptrace would end with the
+   * kubelet. Commands can still be started in the container.
    * @throws OperatingError `CONTAINER_NOT_RUNNING`, or `EXEC_FAILED` if a process can't be stopped
    */
-  pause(): void {
-    const main = this.#dependencies.isolation.initOf?.(this.leader, this.pod) ?? this.leader.pid;
-    const roots = [main, ...this.#otherSessions];
-    this.#recordPause(true);
-    if (stopProcessTrees(roots)) return;
+  async pause(): Promise<void> {
+    const { isolation, clock } = this.#dependencies;
+    const main = isolation.initOf?.(this.leader, this.pod) ?? this.leader.pid;
+    const { id, isPaused } = this.#record;
+    // A container that 0.2.0 has paused with SIGSTOP must get SIGCONT later.
+    const freezer = isPaused ? this.#record.freezer : findFreezer({ id, roots: [main] });
+    this.#recordPause({ isPaused: true, freezer });
+    if (freezer ? await freezeCgroup(freezer, clock) : stopProcessTrees([main, ...this.#otherSessions])) return;
     this.resume();
     throw new OperatingError('EXEC_FAILED', "some of the container's processes could not be stopped");
   }
 
   resume(): void {
-    if (!this.#record.isPaused || this.#record.phase.state !== 'running') return;
+    const { isPaused, freezer, phase } = this.#record;
+    if (!isPaused || phase.state !== 'running') return;
+    if (freezer) thawCgroup(freezer);
     // This begins at the leader, because `nsenter` and `script` stop themselves when their child stops.
-    continueProcessTrees(this.roots);
-    this.#recordPause(false);
+    else continueProcessTrees(this.roots);
+    this.#recordPause({ isPaused: false, freezer: undefined });
   }
 
   /** The PIDs that, with their descendants, make up the container. Empty unless it is running. */
@@ -346,8 +354,8 @@ export class ContainerProcess {
     }
   }
 
-  #recordPause(isPaused: boolean): void {
-    this.#record = { ...this.#record, isPaused };
+  #recordPause(pause: Pick<ContainerRecord, 'isPaused' | 'freezer'>): void {
+    this.#record = { ...this.#record, ...pause };
     this.#enter(this.#record.phase);
   }
 
@@ -387,7 +395,8 @@ export class ContainerProcess {
   /** Wraps a program so that it leaves the cgroup of the kubelet's service and then joins the container's cgroup. */
   #place(program: Program): Program {
     const placed = { ...program, launch: { ...program.launch, ...outsideService(this.#dependencies) } };
-    return this.#dependencies.cgroup?.enter(placed) ?? placed;
+    const [{ cgroup }, { freezer, config }] = [this.#dependencies, this.#record];
+    return (freezer ? cgroup?.enterBeside(placed, config.linux?.resources ?? {}) : cgroup?.enter(placed)) ?? placed;
   }
 
   async #spawn(descriptors: ChildDescriptors, startedAtMs: number): Promise<void> {

@@ -36,8 +36,10 @@ export interface ContainerRecord {
   readonly createdAtMs: number;
   readonly config: ContainerConfig;
   readonly phase: ContainerPhase;
-  /** True if some of the container's processes may have been stopped with SIGSTOP. */
+  /** True if some of the container's processes may be frozen or stopped. */
   readonly isPaused?: boolean;
+  /** The control file of the cgroup freezer that pauses the container. Undefined if it is paused with SIGSTOP. */
+  readonly freezer?: string | undefined;
 }
 
 export interface SandboxRecord {

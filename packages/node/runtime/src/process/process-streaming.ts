@@ -28,7 +28,7 @@ export function processStreaming({ containers, clock, dialPod }: ProcessStreamin
     attach: async ({ container_id: id, stdin, lossless = false }) =>
       await connectContainer(containers.find(id), { stdin, lossless, clock }),
     signal: async ({ container_id: id, signal }) => containers.find(id).signal(signal),
-    setPaused: async ({ container_id: id, paused }) => containers.find(id)[paused ? 'pause' : 'resume'](),
+    setPaused: async ({ container_id: id, paused }) => await containers.find(id)[paused ? 'pause' : 'resume'](),
     findProcesses: ({ container_id: id }) => containers.find(id).roots,
     dialPod,
   };
