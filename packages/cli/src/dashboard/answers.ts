@@ -85,7 +85,10 @@ async function listComposeServices({ api, namespace, signal }: Question): Promis
       uid: service.object.metadata.uid,
       name,
       claims: listMountedClaims(service),
-      replicas: listReplicas(new Map([[name, service]])),
+      replicas: listReplicas(new Map([[name, service]])).map((row) => ({
+        ...row,
+        container: service.pods.find(({ metadata }) => metadata.name === row.Pod)?.status?.containerStatuses?.[0],
+      })),
     }));
 }
 

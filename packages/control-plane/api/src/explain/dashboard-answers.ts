@@ -2,6 +2,7 @@
  * Types of what the dashboard's proxy answers at `/dashboard/answers/NAME`. The proxy runs the code of Flotilla's
  * commands for them, with the user's credentials. The parameters `namespace` and `name` select the objects.
  */
+import type { ContainerStatus } from '../object.ts';
 
 export interface DashboardAnswers {
   /** The output of `flotilla why`. */
@@ -34,5 +35,10 @@ export interface ComposeService {
   /** The names of the PersistentVolumeClaims that its replicas mount when they run. */
   readonly claims: readonly string[];
   /** Its rows of `flotilla compose ps --all`. */
-  readonly replicas: readonly Readonly<Record<'Name' | 'Pod' | 'Node' | 'State' | 'Status', string>>[];
+  readonly replicas: readonly ComposeReplica[];
+}
+
+interface ComposeReplica extends Readonly<Record<'Name' | 'Pod' | 'Node' | 'State' | 'Status', string>> {
+  /** The status of its container. The row alone can't tell an OOM kill from `compose kill`. */
+  readonly container?: ContainerStatus | undefined;
 }

@@ -3,7 +3,8 @@
  * quantity is stored as a bigint of nano-units, the precision of Kubernetes, and finer values are rounded away from
  * zero. The canonical form keeps the notation and uses the largest suffix that gives an integer.
  */
-import { OperatingError } from '@flotilla/base';
+// The dashboard runs this file in a browser, which can't load the rest of base.
+import { OperatingError } from '@flotilla/base/errors';
 
 type QuantityNotation = 'decimal' | 'binary' | 'exponent';
 

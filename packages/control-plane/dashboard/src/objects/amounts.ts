@@ -1,5 +1,6 @@
 /** Parses, sums and formats amounts of CPU (in cores) and memory (in bytes). */
 import type { Pod, ResourceList } from '@flotilla/api';
+import { podResources } from '@flotilla/api/total-requests';
 
 export const resourceNames = ['cpu', 'memory'] as const;
 export type ResourceName = (typeof resourceNames)[number];
@@ -30,15 +31,7 @@ export function capacityText(list: ResourceList | undefined): string | undefined
   );
 }
 
-/**
- * Returns the total request of the pods for a resource. For each pod it uses the pod-level request if there is one, and
- * otherwise the requests of its containers and sidecars.
- */
+/** Returns the total request of the pods for a resource, including their init containers and overhead. */
 export function sumPodRequests(pods: readonly Pod[], resource: ResourceName): number {
-  const requesters = pods.flatMap(({ spec }) => {
-    if (spec.resources?.requests?.[resource] !== undefined) return [spec.resources];
-    const sidecars = spec.initContainers?.filter(({ restartPolicy }) => restartPolicy === 'Always') ?? [];
-    return [...spec.containers, ...sidecars].map(({ resources }) => resources);
-  });
-  return sum(requesters.map((resources) => parseAmount(resources?.requests?.[resource])));
+  return sum(pods.map(({ spec }) => parseAmount(podResources(spec, 'requests')[resource])));
 }

@@ -116,10 +116,13 @@ function jobProgress(job: Job): Health {
 }
 
 /** Gives the STATUS of a row of `flotilla compose ps` its color. */
-export function assessReplica({ Status }: ComposeService['replicas'][number]): Health {
+export function assessReplica({ Status, container }: ComposeService['replicas'][number]): Health {
   const [word = '', ...details] = Status.split(/(?<!\(health): /);
+  if (container?.state?.terminated?.reason === 'OOMKilled')
+    return { tone: 'bad', word, why: explainContainer(container) };
   const tone = replicaTones.find(({ pattern }) => pattern.test(word))?.tone ?? 'bad';
-  return { tone, word, why: details.join(': ') || undefined };
+  const why = details.join(': ') || (tone === 'bad' && container ? explainContainer(container) : undefined);
+  return { tone, word, why };
 }
 
 const replicaTones = [

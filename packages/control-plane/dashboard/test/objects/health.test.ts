@@ -310,3 +310,12 @@ void t.test('a Compose service that has failed is not shown as Up, although its 
   t.match(assess({ phase: 'Failed', message: 'port 80 is taken' }), { tone: 'bad', why: /port 80 is taken/ });
   t.has(assess({ phase: 'Running' }), { tone: 'good', word: 'Up' });
 });
+
+void t.test('a Compose replica that ran out of memory is shown as failed, unlike one that was killed', async (t) => {
+  const assess = (Status: string, reason: string, field = 'state') =>
+    assessReplica({ Status, container: { name: 'web', [field]: { terminated: { exitCode: 137, reason } } } } as never);
+  const why = 'container web last exited with code 137, OOMKilled';
+  t.strictSame(assess('Exited (137)', 'OOMKilled'), { tone: 'bad', word: 'Exited (137)', why });
+  t.strictSame(assess('Restarting (137)', 'OOMKilled', 'lastState'), { tone: 'bad', word: 'Restarting (137)', why });
+  t.strictSame(assess('Exited (137)', 'Error'), { tone: 'done', word: 'Exited (137)', why: undefined });
+});

@@ -48,14 +48,16 @@ void t.test('amountText formats CPU and memory amounts in a suitable unit', asyn
 });
 
 void t.test(
-  "sumPodRequests uses a pod's pod-level request if it has one, and otherwise sums its containers and sidecars",
+  "sumPodRequests uses a pod's pod-level request if it has one, and otherwise its containers' peak",
   async (t) => {
     const asks = (cpu: string) => ({ resources: { requests: { cpu } } });
     const spec = {
       containers: [asks('1'), asks('2'), {}, { resources: {} }],
       initContainers: [asks('64'), { ...asks('4'), restartPolicy: 'Always' }],
     };
-    t.equal(sumPodRequests([pod('a', { spec })], 'cpu'), 7);
+    t.equal(sumPodRequests([pod('a', { spec })], 'cpu'), 64);
+    t.equal(sumPodRequests([pod('a', { spec: { ...spec, initContainers: spec.initContainers.slice(1) } })], 'cpu'), 7);
+    t.equal(sumPodRequests([pod('a', { spec: { ...spec, overhead: { cpu: '500m' } } })], 'cpu'), 64.5);
     t.equal(
       sumPodRequests(
         [
