@@ -7,15 +7,13 @@
  */
 import type { Randomness } from '@flotilla/base';
 import { stepFounding } from './founding.ts';
-import { type Identity, type Incarnation, type Introduction, inheritedOrigin } from './identity.ts';
+import type { Identity, Incarnation, Introduction } from './identity.ts';
 
 export type AdmissionStep =
   | { readonly kind: 'wait' }
   | { readonly kind: 'write'; readonly identity: Identity }
   /** `peer` knows that this member has run before as `id`, with another data directory. */
   | { readonly kind: 'lost'; readonly id: string; readonly peer: Introduction }
-  /** This member's data has no identity, although its cluster has had one for as long as `peer` knows. */
-  | { readonly kind: 'unidentified'; readonly peer: Introduction }
   | { readonly kind: 'removed' };
 
 export interface Survey {
@@ -46,10 +44,6 @@ export function planAdmission(own: Introduction, survey: Survey, randomness: Ran
   if (isRemoved && (!lost || lost.id === own.id)) return { kind: 'removed' };
   if (lost) return lost;
   if (hosts.length > 0) return become(joinHistory(own, hosts));
-  const identified = identity.origin === inheritedOrigin ? peers.find((peer) => peer.identity.history) : undefined;
-  if (identified && survey.isComplete) {
-    return identity.mayFound ? become({ ...identity, mayFound: false }) : { kind: 'unidentified', peer: identified };
-  }
 
   const seesData = survey.peers.some((peer) => peer.identity.history || (isEmpty && peer.identity.origin !== ''));
   if (!identity.mayFound || !survey.isComplete || seesData) return { kind: 'wait' };
@@ -72,7 +66,7 @@ function recordPeers({ identity, started }: Introduction, peers: readonly Introd
   const fellows = peers.filter((peer) => peer.identity.history?.id === identity.history?.id);
   let next = withRecorded(identity, fellows);
   for (const { id, identity: other } of peers) {
-    const hasLostData = other.origin !== inheritedOrigin && started.some((member) => member.id === id);
+    const hasLostData = started.some((member) => member.id === id);
     const isNew = knownIncarnations(next, id).length === 0 && !hasLostData;
     if (isNew && !other.history && fitsHistory(other, identity)) {
       next = { ...next, recorded: [...next.recorded, other.incarnation] };
@@ -94,7 +88,7 @@ function findLoss(
   const urls = identity.isInitial ? (identity.firstMembers.find((member) => member.id === id)?.peerUrls ?? []) : [];
   for (const peer of peers) {
     const before = peer.started.find((one) => one.id === id || one.peerUrls.some((url) => urls.includes(url)));
-    if (before && identity.origin !== inheritedOrigin) return { kind: 'lost', id: before.id, peer };
+    if (before) return { kind: 'lost', id: before.id, peer };
     const known = knownIncarnations(peer.identity, id);
     if (known.some((one) => one !== identity.incarnation)) return { kind: 'lost', id, peer };
   }

@@ -12,23 +12,26 @@ import type { StateMachine } from '../driver/state-machine.ts';
 import { idText } from '../log/startup-errors.ts';
 import { decodeValue, encodeValue } from '../transport/frame.ts';
 import type { Caller, Peer, PeerTransport } from '../transport/transport.ts';
-import { planAdmission } from './admission-rules.ts';
+import type { AdmissionStep, Survey } from './admission-rules.ts';
 import type { IdentityFile } from './identity-file.ts';
-import { type Identity, type Introduction, inheritedOrigin, isIntroduction, toListedMember } from './identity.ts';
-import {
-  choiceRemedy,
-  dataLostError,
-  describeData,
-  unidentifiedError,
-  upgradeRemedy,
-  waitingRemedy,
-} from './remedies.ts';
+import { type Identity, type Introduction, isIntroduction, toListedMember } from './identity.ts';
+import { choiceRemedy, dataLostError } from './remedies.ts';
 
 const askEveryMs = 200;
 const firstReportMs = 2000;
 const reportEveryMs = 30_000;
 
+/** The rules of `admission-rules.ts` and the texts of `remedies.ts`, to which a migration of the data may add its own. */
+export interface AdmissionPolicy {
+  plan(own: Introduction, survey: Survey, randomness: Randomness): AdmissionStep | { kind: 'failed'; error: Error };
+  /** True if the member must learn the voters from its own log before it can be admitted. */
+  takesVotersFromLog(identity: Identity): boolean;
+  describeData(member: Introduction): string;
+  describeWait(identity: Identity): { readonly message: string; readonly remedy: string };
+}
+
 export interface AdmissionOptions {
+  readonly policy: AdmissionPolicy;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger;
@@ -72,9 +75,8 @@ export class Admission {
     return this.#options.file.identity.history !== undefined;
   }
 
-  /** True while this member waits to be admitted with data that it had before it had an identity. */
-  get #inherits(): boolean {
-    return !this.isAdmitted && this.#options.file.identity.origin === inheritedOrigin;
+  get #takesVotersFromLog(): boolean {
+    return this.#options.policy.takesVotersFromLog(this.#options.file.identity);
   }
 
   /**
@@ -97,7 +99,7 @@ export class Admission {
     for (const peer of this.#options.peerList.peers)
       if (!this.mayLink(peer.id) || this.#lacksRecords(peer)) this.#ask(peer);
     // It may have no peer whose answer would prompt the next step.
-    if (this.#inherits) this.#step();
+    if (this.#takesVotersFromLog) this.#step();
     if (nowMs < this.#reportAtMs) return;
     this.#reportAtMs = nowMs + reportEveryMs;
     this.#refusals.clear();
@@ -111,7 +113,7 @@ export class Admission {
     const from = BigInt(`0x${heard.id}`);
     const isFellow = heard.clusterId === idText(settings.membership.clusterId);
     // This member may have missed the addition of a voter, which cannot be admitted without it.
-    const listed = isFellow && this.#inherits ? heard.started.find(({ id }) => id === heard.id) : undefined;
+    const listed = isFellow && this.#takesVotersFromLog ? heard.started.find(({ id }) => id === heard.id) : undefined;
     if (listed && from !== settings.membership.self.id) peerList.standing({ ...listed, id: from });
     if (isFellow && peerList.peers.some(({ id }) => id === from)) {
       Object.assign(this.#contact(from), { heard, told: file.identity });
@@ -127,7 +129,7 @@ export class Admission {
       this.#linkBack(peer.id);
       return undefined;
     }
-    const own = describeData(this.#introduce());
+    const own = this.#options.policy.describeData(this.#introduce());
     if (!this.isAdmitted) {
       // The caller may be a voter that the flags do not list, and that this member has to ask.
       if (clusterId === settings.membership.clusterId && peer.id !== settings.membership.self.id)
@@ -204,21 +206,21 @@ export class Admission {
   }
 
   #step(): void {
-    const { settings, file, machine, raft, peerList, randomness, tasks, onRemoved, onFailure } = this.#options;
+    const { policy, settings, file, machine, raft, peerList, randomness, tasks, onRemoved, onFailure } = this.#options;
     peerList.refresh();
     if (this.#isWriting || tasks.signal.aborted) return;
     // The voters are known only once the committed entries of the member's own log are applied.
-    if (this.#inherits && machine.store.appliedIndex < raft.commit) return;
+    if (this.#takesVotersFromLog && machine.store.appliedIndex < raft.commit) return;
     const own = this.#introduce();
     const answers = peerList.peers.map(({ id }) => this.#contact(id).heard);
     // One member can answer at two URLs, and must not count twice.
     const byId = new Map(answers.filter((heard) => typeof heard === 'object').map((heard) => [heard.id, heard]));
     const peers = [...byId.values()].filter(({ id, identity }) => id !== own.id || identity.history);
-    const step = planAdmission(own, { peers, isComplete: !answers.includes(undefined) }, randomness);
+    const step = policy.plan(own, { peers, isComplete: !answers.includes(undefined) }, randomness);
     if (step.kind === 'removed') return onRemoved();
-    if (step.kind === 'unidentified') return onFailure(unidentifiedError(settings, step.peer));
+    if (step.kind === 'failed') return onFailure(step.error);
     if (step.kind === 'lost') {
-      const evidence = `${describeData(step.peer)}, and knows this member with another data directory`;
+      const evidence = `${policy.describeData(step.peer)}, and knows this member with another data directory`;
       return onFailure(dataLostError(settings, { id: step.id, evidence }));
     }
     if (step.kind === 'write') {
@@ -244,15 +246,17 @@ export class Admission {
   }
 
   #reportWaiting(): void {
-    const { settings, peerList, logger } = this.#options;
+    const { policy, file, peerList, logger } = this.#options;
     const peers = peerList.peers.map(({ id, peerUrls }) => {
       const { heard = 'no response yet' } = this.#contact(id);
       const url = peerUrls.join();
-      return typeof heard === 'string' ? `${url} does not answer (${heard})` : `at ${url}, ${describeData(heard)}`;
+      return typeof heard === 'string'
+        ? `${url} does not answer (${heard})`
+        : `at ${url}, ${policy.describeData(heard)}`;
     });
-    const reason = [`here, ${describeData(this.#introduce())}`, ...peers].join('; ');
-    if (this.#inherits) logger.warn('waiting for the other members to be upgraded', { reason, remedy: upgradeRemedy });
-    else logger.warn('waiting to be admitted to the cluster', { reason, remedy: waitingRemedy(settings) });
+    const reason = [`here, ${policy.describeData(this.#introduce())}`, ...peers].join('; ');
+    const { message, remedy } = policy.describeWait(file.identity);
+    logger.warn(message, { reason, remedy });
   }
 }
 

@@ -7,7 +7,7 @@
  * Members that lose their disks can choose a second history. That is harmless, because two histories never mix.
  */
 import type { Randomness } from '@flotilla/base';
-import { type History, type Identity, type Introduction, inheritedOrigin, randomId } from './identity.ts';
+import { type History, type Identity, type Introduction, randomId } from './identity.ts';
 
 type IsMajority = (count: number) => boolean;
 
@@ -16,7 +16,7 @@ type IsMajority = (count: number) => boolean;
  * @param peers the reachable members that may found the cluster, and have the same origin
  */
 export function stepFounding(own: Introduction, peers: readonly Introduction[], randomness: Randomness): Identity {
-  const ids = listElectors(own, peers);
+  const ids = own.identity.firstMembers.map(({ id }) => id);
   const voters = peers.filter(({ id }) => ids.includes(id));
   const others = voters.map(({ identity }) => identity);
   const position = ids.indexOf(own.id);
@@ -32,14 +32,6 @@ export function stepFounding(own: Introduction, peers: readonly Introduction[], 
   }
   const history = findChosen([next, ...others], isMajority);
   return history?.founders.includes(next.incarnation) === true ? { ...next, history } : next;
-}
-
-/** Returns the members that decide. With inherited data, they are the voters that the most advanced member knows. */
-function listElectors(own: Introduction, peers: readonly Introduction[]): readonly string[] {
-  if (own.identity.origin !== inheritedOrigin) return own.identity.firstMembers.map(({ id }) => id);
-  return peers
-    .reduce((newest, peer) => (peer.appliedIndex > newest.appliedIndex ? peer : newest), own)
-    .voters.toSorted();
 }
 
 /** Acts as an acceptor: accepts the other member's proposal unless a promise forbids it, and adopts a higher ballot. */

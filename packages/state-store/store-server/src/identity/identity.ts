@@ -18,22 +18,13 @@ export interface History {
   readonly founders: readonly Incarnation[];
 }
 
-/**
- * The origin of a directory that had data before it had an identity. Its member has run before, in a cluster whose
- * members may have changed since.
- */
-export const inheritedOrigin = 'inherited';
-
 export interface ListedMember extends Omit<KnownMember, 'id'> {
   readonly id: string;
 }
 
 export interface Identity {
   readonly incarnation: Incarnation;
-  /**
-   * Names the snapshot and the revision bump of a restored directory, or is {@link inheritedOrigin}. Empty if the
-   * directory began without data.
-   */
+  /** Names the data that the directory began with, such as a snapshot and its revision bump. Empty if it had none. */
   readonly origin: string;
   /** The members at the first start, sorted by id. Later starts use them in place of the `--initial-…` flags. */
   readonly firstMembers: readonly ListedMember[];

@@ -2,12 +2,15 @@
 import { OperatingError, shellWord } from '@flotilla/base';
 import type { StoreSettings } from '../config/options.ts';
 import { idText, lostQuorumRemedy } from '../log/startup-errors.ts';
-import { type Introduction, inheritedOrigin } from './identity.ts';
+import type { Introduction } from './identity.ts';
 
-type Self = Pick<StoreSettings, 'dataDir' | 'walDir' | 'foundedMarker' | 'membership'>;
+export type Self = Pick<StoreSettings, 'dataDir' | 'walDir' | 'foundedMarker' | 'membership'>;
 
 /** Returns the commands that replace this member, which its cluster knows as `id`. */
-function replacement({ dataDir, walDir, foundedMarker, membership: { self } }: Self, id = idText(self.id)): string {
+export function replacement(
+  { dataDir, walDir, foundedMarker, membership: { self } }: Self,
+  id = idText(self.id),
+): string {
   const paths = [foundedMarker, walDir, dataDir].flatMap((path) => path?.replace(/\/+$/, '') ?? []);
   const moves = paths
     .map(shellWord)
@@ -26,14 +29,6 @@ export function dataLostError(self: Self, lost: { readonly id: string; readonly 
     'DATA_LOST',
     `member ${lost.id} has already been started, and has lost its data: ${lost.evidence}. If its data still exists, ` +
       `for example on a disk that is not mounted, put it back at ${self.dataDir}. ${replacement(self, lost.id)}`,
-  );
-}
-
-export function unidentifiedError(self: Self, peer: Introduction): OperatingError {
-  return new OperatingError(
-    'DATA_MISSING',
-    `${self.dataDir} has no identity files, but ${describeData(peer)}. Either the files were lost, or this directory ` +
-      `is older than a restore or a forced start of that member. Its data is kept. ${replacement(self)}`,
   );
 }
 
@@ -68,13 +63,8 @@ export function waitingRemedy(self: Self): string {
   );
 }
 
-export const upgradeRemedy =
-  'An earlier version wrote this data directory, and its members cannot work with this version. Stop the other members ' +
-  `and start them with this version: the store serves again as soon as a majority of its voters runs it. ${lostQuorumRemedy}`;
-
 export function describeData({ id, clusterId, revision, identity: { history, origin } }: Introduction): string {
   const who = `member ${id} of cluster ${clusterId}`;
   if (history) return `${who} has history ${history.id} up to revision ${revision}`;
-  if (origin === inheritedOrigin) return `${who} has data of an earlier version up to revision ${revision}`;
   return origin === '' ? `${who} is empty` : `${who} was restored to revision ${revision} from ${origin}`;
 }

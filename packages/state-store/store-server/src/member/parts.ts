@@ -32,6 +32,7 @@ import { divergedError, rolledBackError } from '../identity/remedies.ts';
 import { Rollbacks } from '../identity/rollbacks.ts';
 import type { DurableLog } from '../log/durable-log.ts';
 import { recordRemoval, removedError } from '../log/removal.ts';
+import { createAdmissionPolicy } from '../migrations/0-to-1-admission.ts';
 import type { PeerReceiver, PeerTransport } from '../transport/transport.ts';
 import type { MemberEnvironment } from './environment.ts';
 import type { Failure } from './failure.ts';
@@ -182,6 +183,7 @@ function createPeers(
   });
   const admission = new Admission({
     ...shared,
+    policy: createAdmissionPolicy(settings),
     file,
     peerList,
     diskSpace: heldState.diskSpace,

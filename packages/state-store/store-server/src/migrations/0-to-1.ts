@@ -17,9 +17,10 @@ import {
   openIdentityFile,
   readIdentity,
 } from '../identity/identity-file.ts';
-import { type Identity, createIdentity, inheritedOrigin } from '../identity/identity.ts';
+import { type Identity, createIdentity } from '../identity/identity.ts';
 import { type DataDirectory, identityNames } from '../log/data-directory.ts';
 import type { MemberIdentity } from '../log/startup-errors.ts';
+import { inheritedOrigin } from './0-to-1-admission.ts';
 
 const folderName = 'migrating';
 

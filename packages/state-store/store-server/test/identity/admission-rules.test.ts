@@ -3,6 +3,7 @@ import { seededRandomness } from '@flotilla/base';
 import t from 'tap';
 import { planAdmission } from '../../dist/identity/admission-rules.js';
 import type { Identity, Introduction } from '../../dist/identity/identity.js';
+import { planMigratingAdmission } from '../../dist/migrations/0-to-1-admission.js';
 
 const randomness = seededRandomness(1);
 const listed = (id: string) => ({ id, name: `m${id}`, peerUrls: [`http://m${id}`], isLearner: false });
@@ -17,7 +18,7 @@ function member(id: string, identity: Partial<Identity> = {}, view: Partial<Intr
 
 /** Returns the kind of the next step, or for a write, the fields that it changes. */
 function decide(own: Introduction, peers: readonly Introduction[], { isComplete } = { isComplete: true }): string {
-  const step = planAdmission(own, { peers, isComplete }, randomness);
+  const step = planMigratingAdmission(own, { peers, isComplete }, randomness);
   if (step.kind !== 'write') return step.kind;
   const differs = ([name, value]: [string, unknown]): boolean => Reflect.get(own.identity, name) !== value;
   return Object.entries(step.identity)
