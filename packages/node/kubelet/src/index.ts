@@ -5,7 +5,7 @@ export { readPair } from './certificates/pair-file.ts';
 export { keepRenewed } from './certificates/renewal.ts';
 export { requestCertificate } from './certificates/request-certificate.ts';
 export { type Kubelet, type KubeletOptions, startKubelet } from './kubelet.ts';
-export type { FormerLayers } from './docker/hooks.ts';
+export type { ReplicasWrapper } from './docker/hooks.ts';
 export { Pressure } from './eviction/pressure.ts';
 export { evictionOrder } from './eviction/order.ts';
 export { amountIn, evictionSettings, type EvictionSettings } from './eviction/thresholds.ts';

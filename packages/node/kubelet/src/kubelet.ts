@@ -53,7 +53,7 @@ import { openPodLogs, type PodLogs } from './pod/pod-logs.ts';
 import { createAccess, type AuthorizationMode } from './server/access.ts';
 import { kubeletMetrics, type KubeletMetrics, volumeMetrics } from './stats/own-metrics.ts';
 import { withOperationMetrics } from './stats/runtime-metrics.ts';
-import type { FormerLayers } from './docker/hooks.ts';
+import type { ReplicasWrapper } from './docker/hooks.ts';
 import {
   startKubeletServer,
   type KubeletServer,
@@ -176,7 +176,7 @@ export interface KubeletOptions {
   readonly imageServers?: (() => Promise<ImageServers>) | undefined;
   /** The socket of `--registry-proxy`. */
   readonly registryProxy?: string | undefined;
-  readonly formerLayers?: FormerLayers | undefined;
+  readonly wrapReplicas?: ReplicasWrapper | undefined;
   readonly imageGc?: ImageGcLimits;
   /** Node-pressure eviction thresholds. Default: none. */
   readonly eviction?: EvictionSettings;
@@ -417,7 +417,7 @@ function managePods(
   const { allowedUnsafeSysctls = [] } = options;
   const pods: PodManager = createPodManager({
     ...directoriesOf(options),
-    formerLayers: options.formerLayers,
+    wrapReplicas: options.wrapReplicas,
     logs,
     claims,
     devices,

@@ -21,8 +21,8 @@ import { createContainerStops, type ContainerStops } from './container/container
 import { withHostPrograms } from './container/host-programs.ts';
 import { createImagePuller } from './container/image-pull.ts';
 import {
-  type FormerLayers,
   type Replicas,
+  type ReplicasWrapper,
   admissionHooks,
   imageHooks,
   networkHooks,
@@ -79,7 +79,7 @@ export interface PodManagerOptions {
   readonly freezer: PodFreezer;
   readonly replicasDirectory: string;
   readonly pullRecordsDirectory: string;
-  readonly formerLayers?: FormerLayers | undefined;
+  readonly wrapReplicas?: ReplicasWrapper | undefined;
   readonly userRangesDirectory: string;
   readonly provisionedDirectory: string | undefined;
   readonly staticPodPath: string | undefined;

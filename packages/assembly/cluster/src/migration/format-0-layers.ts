@@ -5,9 +5,16 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Pod, dockerAnnotation, dockerOptionsOf, serviceLabel, toShortContainerId } from '@flotilla/api';
+import {
+  type Pod,
+  dockerAnnotation,
+  dockerOptionsOf,
+  isFinished,
+  serviceLabel,
+  toShortContainerId,
+} from '@flotilla/api';
 import { OperatingError, isRecord, removeIfEmpty } from '@flotilla/base';
-import type { FormerLayers } from '@flotilla/kubelet';
+import type { ReplicasWrapper } from '@flotilla/kubelet';
 import { readJson, removeTree } from '@flotilla/linux';
 
 /** `key` is `CONTAINER-ID-SLOT`, or `CONTAINER-ID` for a layer that any replica of the service could use. */
@@ -16,7 +23,7 @@ type LayerUse = Readonly<Record<'namespace' | 'service' | 'key' | 'imageId' | 'p
 /** The pod annotations with which format 0 asked for Docker's behavior, including restrictions such as a user. */
 const formerAnnotation = /^flotilla[.]dev\/(docker-options|kept-layer|user|networks|fill-volumes|healthcheck)$/;
 
-export function openFormerLayers(nodeDirectory: string): FormerLayers {
+export function migrateLayers(nodeDirectory: string): ReplicasWrapper {
   const root = join(nodeDirectory, 'kept-layers');
   const isUse = (value: unknown): value is LayerUse => isRecord(value) && typeof value['key'] === 'string';
   const list = () =>
@@ -24,26 +31,42 @@ export function openFormerLayers(nodeDirectory: string): FormerLayers {
       const use = readJson(join(root, name, 'use.json'), isUse);
       return use ? [{ ...use, path: join(root, name) }] : [];
     });
-  return {
-    checkPod({ metadata: { labels = {}, annotations = {} } }) {
-      const isOutdated =
-        !(dockerAnnotation in annotations) && Object.keys(annotations).some((key) => formerAnnotation.test(key));
-      if (isOutdated && serviceLabel in labels)
-        throw new OperatingError(
-          'CONTAINER_CONFIG',
-          'an earlier Flotilla created this pod, and the Compose add-on will replace it',
-        );
-    },
-    moveLayer(pod, { imageId, to, isActive }) {
-      const layer = list().find((one) => one.imageId === imageId && !isActive(one.podUid) && belongsTo(one, pod));
-      if (layer && readdirSync(to).length === 0) renameSync(layer.path, to);
-    },
-    async removeUnwanted(isWanted) {
-      if (!existsSync(root)) return;
-      for (const layer of list()) if (!isWanted(layer)) await removeTree(layer.path);
-      removeIfEmpty(root);
-    },
+  return (replicas, node) => {
+    const isInUse = ({ podUid }: LayerUse): boolean =>
+      node.listPods().some((pod) => pod.metadata.uid === podUid && !isFinished(pod));
+    // Until the Services are known, every layer may be wanted.
+    const hasService = ({ namespace, service }: LayerUse): boolean =>
+      node.listServices()?.some(({ metadata }) => metadata.namespace === namespace && metadata.name === service) ??
+      true;
+    return {
+      ...replicas,
+      async acquire(pod, run, signal) {
+        refuseOutdated(pod);
+        const files = await replicas.acquire(pod, run, signal);
+        if (files === undefined) return undefined;
+        const imageId = replicas.find(pod)?.imageId;
+        const layer = list().find((one) => one.imageId === imageId && !isInUse(one) && belongsTo(one, pod));
+        if (layer && readdirSync(files).length === 0) renameSync(layer.path, files);
+        return files;
+      },
+      async removeUnwanted() {
+        await replicas.removeUnwanted();
+        if (!existsSync(root)) return;
+        for (const layer of list()) if (!isInUse(layer) && !hasService(layer)) await removeTree(layer.path);
+        removeIfEmpty(root);
+      },
+    };
   };
+}
+
+function refuseOutdated({ metadata: { labels = {}, annotations = {} } }: Pod): void {
+  const isOutdated =
+    !(dockerAnnotation in annotations) && Object.keys(annotations).some((key) => formerAnnotation.test(key));
+  if (isOutdated && serviceLabel in labels)
+    throw new OperatingError(
+      'CONTAINER_CONFIG',
+      'an earlier Flotilla created this pod, and the Compose add-on will replace it',
+    );
 }
 
 /** Repeats how format 1 derives the first ID of a replica. */

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { daemonMain } from '@flotilla/base/daemon';
 import { type KubeletHost, createKubeletDaemon } from '@flotilla/kubelet/daemon';
 import { startNodeReporter } from './node-reporter.ts';
-import { openFormerLayers } from '../migration/format-0-layers.ts';
+import { migrateLayers } from '../migration/format-0-layers.ts';
 import { stateDirectoryAt } from '../state/state-directory.ts';
 import { projectsDirectory } from '../state/state-home.ts';
 
@@ -12,7 +12,7 @@ export const kubeletHost: KubeletHost = {
   // up, a hostPath volume shows the same files as under containerd.
   listStatePaths: (state) => (existsSync(stateDirectoryAt(state).machine) ? [] : [state, projectsDirectory()]),
   startNodeReporter,
-  openFormerLayers,
+  createReplicasWrapper: migrateLayers,
 };
 
 export const daemon = createKubeletDaemon(kubeletHost);

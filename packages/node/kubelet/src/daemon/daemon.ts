@@ -63,7 +63,7 @@ export interface KubeletHost {
   /** Returns the state directories that must stay hidden even in a hostPath volume. */
   readonly listStatePaths: (clusterStateDirectory: string) => readonly string[];
   readonly startNodeReporter: (options: NodeReporterOptions) => NodeReporter;
-  readonly openFormerLayers: (rootDirectory: string) => KubeletOptions['formerLayers'];
+  readonly createReplicasWrapper: (rootDirectory: string) => KubeletOptions['wrapReplicas'];
 }
 
 export interface NodeReporterOptions {
@@ -265,7 +265,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
     projectPathsFile: flags['project-paths-file'],
     imageServers: imageServersOf(flags),
     registryProxy: choice.registryProxy,
-    formerLayers: host.openFormerLayers(flags['root-dir']),
+    wrapReplicas: host.createReplicasWrapper(flags['root-dir']),
     nodeLeaseDurationSeconds: flags['node-lease-duration-seconds'],
     restartLeaseDurationSeconds: flags['restart-lease-duration-seconds'],
     leaseThreadAccess: flags['node-lease-thread'] ? node.access : undefined,

@@ -26,7 +26,7 @@ import { openReplicas } from './replicas.ts';
 export type { DockerOptionsContext } from './container-options.ts';
 export type { HookFailures } from './hook-failures.ts';
 export type { Pause, PauseCondition } from './pause.ts';
-export type { FormerLayers, Replicas } from './replicas.ts';
+export type { Replicas, ReplicasWrapper } from './replicas.ts';
 
 export const admissionHooks = {
   /** The annotations that a runtime without images ignores. */

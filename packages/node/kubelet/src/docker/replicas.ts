@@ -77,17 +77,14 @@ export interface Replicas {
   removeUnwanted(): Promise<void>;
 }
 
-/** The writable layers that an earlier format of the node's state has left. */
-export interface FormerLayers {
-  /** @throws OperatingError `CONTAINER_CONFIG` if the pod asks for its options in a way that is no longer understood */
-  checkPod(pod: Pod): void;
-  /** Moves the layer of the pod's replica, if there is one, to the directory `to`, if that is empty. */
-  moveLayer(pod: Pod, target: { imageId: string; to: string; isActive: (podUid: string) => boolean }): void;
-  removeUnwanted(isWanted: (layer: Record<'namespace' | 'service' | 'podUid', string>) => boolean): Promise<void>;
-}
+/** Lets the program that runs the kubelet add its own steps before and after those of the replicas. */
+export type ReplicasWrapper = (
+  replicas: Replicas,
+  node: Pick<ReplicasOptions, 'listPods' | 'listServices'>,
+) => Replicas;
 
 export interface ReplicasOptions {
-  readonly formerLayers?: FormerLayers | undefined;
+  readonly wrapReplicas?: ReplicasWrapper | undefined;
   readonly directory: string;
   readonly runtime: { readonly keepsLayers?: boolean; readonly images: Pick<ImageService, 'keepImage'> | undefined };
   readonly clock: Clock;
@@ -128,7 +125,6 @@ export function openReplicas(options: ReplicasOptions): Replicas {
   }
 
   async function acquire(pod: Pod, run: Run, signal: AbortSignal): Promise<string | undefined> {
-    options.formerLayers?.checkPod(pod);
     const { replica: wanted } = dockerOptionsOf(pod);
     const identity = podIdentityOf(pod);
     const own = records.list().find((one) => one.pod.uid === identity.uid && !one.isReleased);
@@ -156,12 +152,10 @@ export function openReplicas(options: ReplicasOptions): Replicas {
       if (!continued) records.remove(replica);
       throw error;
     }
-    const files = join(directory, 'files');
-    options.formerLayers?.moveLayer(pod, { imageId, to: files, isActive: createActivityTest(options) });
-    return runtime.keepsLayers ? files : undefined;
+    return runtime.keepsLayers ? join(directory, 'files') : undefined;
   }
 
-  return {
+  const replicas: Replicas = {
     find,
     acquire,
     findLog(pod, id) {
@@ -176,6 +170,7 @@ export function openReplicas(options: ReplicasOptions): Replicas {
     imageIds: () => records.list().flatMap(({ imageId }) => imageId ?? []),
     removeUnwanted: createCollector(records, options),
   };
+  return options.wrapReplicas?.(replicas, options) ?? replicas;
 }
 
 /** A writable layer fits only the image below it, and discarding the layer is the user's decision. */
@@ -218,14 +213,9 @@ function openRecords(root: string) {
   };
 }
 
-function createActivityTest({ listPods }: ReplicasOptions): (podUid: string) => boolean {
+function createUseTest({ listPods }: ReplicasOptions): (replica: Replica) => boolean {
   const active = new Set(listPods().flatMap((pod) => (isFinished(pod) ? [] : podIdentityOf(pod).uid)));
-  return (podUid) => active.has(podUid);
-}
-
-function createUseTest(options: ReplicasOptions): (replica: Replica) => boolean {
-  const isActive = createActivityTest(options);
-  return ({ pod, isReleased }) => isActive(pod.uid) && !isReleased;
+  return ({ pod, isReleased }) => active.has(pod.uid) && !isReleased;
 }
 
 function createCollector(records: ReturnType<typeof openRecords>, options: ReplicasOptions): () => Promise<void> {
@@ -258,11 +248,6 @@ function createCollector(records: ReturnType<typeof openRecords>, options: Repli
       recordEvent({ metadata: replica.pod }, { type: 'Warning', reason: 'ReplicaRemoved', message });
     }
     await records.removeGarbage();
-    await options.formerLayers?.removeUnwanted(
-      ({ namespace, service, podUid }) =>
-        createActivityTest(options)(podUid) ||
-        services.some(({ metadata }) => metadata.namespace === namespace && metadata.name === service),
-    );
   };
 }
 
