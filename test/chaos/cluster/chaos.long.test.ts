@@ -6,22 +6,11 @@ import { fullSizeOnlyUnless, inThisPart, seed, sized } from '@flotilla/base/test
 import t from 'tap';
 import { lostRows } from './database.ts';
 import { runtimes } from './fleet.ts';
-import { deposedWrites, lostWrites } from './history.ts';
 import { duplicates } from './instances.ts';
 import { faultKinds, faultKindForSeed, planRound } from './plan.ts';
 import { chaosMissing, runRounds } from './rounds.ts';
 import { type Observation, unnamedCauses } from './sickness.ts';
-
-void t.test(
-  'lostWrites detects a missing acknowledged write, and two writes that were acknowledged with the same revision',
-  (t) => {
-    const write = (key: string, revision: number) => ({ configMap: 'm', key, revision, atMs: 0 });
-    const stored = new Map([['m', new Set(['a', 'b', 'unacknowledged'])]]);
-    t.same(lostWrites([write('a', 1), write('b', 2)], stored), []);
-    t.match(lostWrites([write('a', 1), write('c', 2), write('b', 1)], stored), [/m lacks c/, /two writes/]);
-    t.end();
-  },
-);
+import { deposedWrites } from './writers.ts';
 
 void t.test('deposedWrites detects a write that a leader made after its successor was elected', (t) => {
   const successor = { fence: 5, electedRevision: 20, atMs: 0, lastWrite: 30 };

@@ -5,6 +5,7 @@
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
+import { findLostWrites } from '../../../packages/cli/dist/chaos/verify.js';
 import { kubectlOn, namespace } from '../../e2e/machines/web-workload.ts';
 import { postgresImageName, postgresStatefulSet, psqlArgs } from '../../e2e/workloads/postgres.ts';
 import type { Fleet } from './fleet.ts';
@@ -32,8 +33,9 @@ export function lostRows(
   acknowledged: readonly string[],
   { stored, mayBeLost }: { readonly stored: ReadonlySet<string>; readonly mayBeLost: ReadonlySet<string> },
 ): readonly string[] {
-  return acknowledged.flatMap((id, index) =>
-    stored.has(id) || mayBeLost.has(id) ? [] : [`row ${index + 1} of ${acknowledged.length} (${id}) is missing`],
+  const rows = acknowledged.map((name, index) => ({ name, revision: index + 1 }));
+  return findLostWrites(rows, [...stored, ...mayBeLost]).map(
+    ({ name, revision }) => `row ${revision} of ${rows.length} (${name}) is missing`,
   );
 }
 

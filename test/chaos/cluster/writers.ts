@@ -15,11 +15,23 @@ import {
 } from '@flotilla/api-client';
 import { systemClock, timeoutSignal } from '@flotilla/base';
 import { Probe } from '../../../packages/cli/dist/chaos/probe.js';
+import { type Write, findLostWrites } from '../../../packages/cli/dist/chaos/verify.js';
 import { stateDirectory } from '../../e2e/machines/machines.ts';
 import { kubectlOn, namespace } from '../../e2e/machines/web-workload.ts';
 import type { Teardown } from '../../support/cluster.ts';
 import type { ChaosMachine, Fleet } from './fleet.ts';
-import { type Term, type Write, deposedWrites, lostWrites } from './history.ts';
+
+/**
+ * One leader's term in the election that the test runs. `fence` is the term's fencing token: the create revision of the
+ * leader's election key.
+ */
+export interface Term {
+  readonly fence: number;
+  readonly electedRevision: number;
+  readonly atMs: number;
+  /** The revision of the leader's last acknowledged write. */
+  lastWrite: number;
+}
 
 export interface Writers {
   /** Creates new ConfigMaps for a round and switches the writers to them, so that no ConfigMap grows large. */
@@ -37,7 +49,9 @@ export interface Writers {
 const timeoutMs = 5_000;
 
 export async function startWriters(t: Teardown, fleet: Fleet): Promise<Writers> {
-  const [writes, terms]: [Write[], Term[]] = [[], []];
+  /** Each write adds a key to a ConfigMap, and is named after both. */
+  const writes: (Write & { readonly atMs: number })[] = [];
+  const terms: Term[] = [];
   const leader = new Probe();
   const probes = new Map([['the leader', leader]]);
   const stopping = new AbortController();
@@ -54,7 +68,7 @@ export async function startWriters(t: Teardown, fleet: Fleet): Promise<Writers> 
     if (round === undefined) throw new Error('no round has begun');
     const [configMap, key] = [`round-${round}-${writer}`, `k${count++}`];
     const revision = await patchData(api, configMap, { [key]: '' });
-    writes.push({ configMap, key, revision, atMs: performance.now() });
+    writes.push({ name: `${configMap}/${key}`, revision, atMs: performance.now() });
   };
 
   /**
@@ -118,14 +132,27 @@ export async function startWriters(t: Teardown, fleet: Fleet): Promise<Writers> 
       const acknowledged = [...writes];
       const lostAt = async (server: ChaosMachine): Promise<readonly string[]> => {
         const { items } = await fleet.apiOf(server).resource(configMaps).list({ namespace });
-        const stored = new Map(items.map(({ metadata, data = {} }) => [metadata.name, new Set(Object.keys(data))]));
-        return lostWrites(acknowledged, stored).map((line) => `at ${server.name}: ${line}`);
+        const stored = items.flatMap(({ metadata, data = {} }) =>
+          Object.keys(data).map((key) => `${metadata.name}/${key}`),
+        );
+        return findLostWrites(acknowledged, stored).map(
+          ({ name, revision }) => `at ${server.name}: ${name} is missing, or shares its revision ${revision}`,
+        );
       };
       return (await Promise.all(fleet.servers.map(lostAt))).flat();
     },
     deposed: () => deposedWrites(terms),
     counts: () => ({ writes: writes.length, terms: terms.length }),
   };
+}
+
+export function deposedWrites(terms: readonly Term[]): readonly string[] {
+  return terms.flatMap(({ fence, lastWrite }) => {
+    const successor = terms.find((other) => other.fence > fence && other.electedRevision < lastWrite);
+    return successor
+      ? [`leader ${fence} wrote at ${lastWrite}, after ${successor.fence} was elected at ${successor.electedRevision}`]
+      : [];
+  });
 }
 
 function emptyConfigMap(name: string): object {

@@ -43,13 +43,27 @@ export interface Verification extends Violations {
 export function verifyHistory({ acknowledged, stored, events }: WriteHistory): Verification {
   const happened = [...acknowledged, ...stored];
   const violations: Violations = {
-    lostWrites: namesAbsentFrom(stored, acknowledged),
+    lostWrites: findLostWrites(acknowledged, stored).map(({ name }) => name),
     missingEvents: namesAbsentFrom(events, happened),
     ...orderViolations(events),
     phantomEvents: namesAbsentFrom(happened, events),
   };
   const ok = Object.values(violations).every((names: readonly string[]) => names.length === 0);
   return { ok, acknowledgedWrites: acknowledged.length, watchEvents: events.length, ...violations };
+}
+
+/**
+ * Returns the acknowledged writes that are not stored, or that got the revision of an earlier one. The writers of
+ * `test/chaos/cluster` use this check too, and read back only names.
+ */
+export function findLostWrites(acknowledged: readonly Write[], stored: readonly (Write | string)[]): readonly Write[] {
+  const keys = new Set(stored.map((one) => (typeof one === 'string' ? one : writeKey(one))));
+  const revisions = new Set<number>();
+  return acknowledged.filter((write) => {
+    const isRepeated = revisions.has(write.revision);
+    revisions.add(write.revision);
+    return isRepeated || !(keys.has(writeKey(write)) || keys.has(write.name));
+  });
 }
 
 /** Combines the results of two batches of writes. */

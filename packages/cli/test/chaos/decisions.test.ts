@@ -10,7 +10,7 @@ import t from 'tap';
 import { chooseTargets, findDegradations } from '../../dist/chaos/preconditions.js';
 import { verificationLines } from '../../dist/chaos/report.js';
 import { waitLimitMs } from '../../dist/chaos/rounds.js';
-import { verifyHistory } from '../../dist/chaos/verify.js';
+import { findLostWrites, verifyHistory } from '../../dist/chaos/verify.js';
 
 const [a, b, c] = [
   { name: 'a', revision: 10 },
@@ -65,6 +65,12 @@ t.test(
     }
   },
 );
+
+t.test('findLostWrites detects a missing name, and two writes that were acknowledged with one revision', async (t) => {
+  const [stored, twin] = [['a', 'b', 'unacknowledged'], { ...b, revision: a.revision }];
+  t.strictSame(findLostWrites([a, b], stored), []);
+  t.strictSame(findLostWrites([a, c, twin], stored), [c, twin]);
+});
 
 t.test('the chaos report names the acknowledged writes that were lost', async (t) => {
   const lines = verificationLines(verifyHistory({ ...whole, stored: [a] }));
