@@ -6,7 +6,7 @@
  * steps, while its client waits for an answer: the daemon holds it back until the sender has closed its own descriptor.
  */
 import { Socket } from 'node:net';
-import { type Clock } from '../time/clock.ts';
+import type { Clock, Timer } from '../time/clock.ts';
 import { isRecord } from '../is-record.ts';
 import type { ChildProcess } from '../child-process/index.ts';
 
@@ -85,6 +85,83 @@ export function createChildAcceptor(child: ChildProcess, clock: Clock): Acceptor
       if (isAccepted) socket.destroy();
       if (isAccepted && received) await ask({ type: 'release', held });
       return isAccepted;
+    },
+  };
+}
+
+/** How long a client waits while no server accepts any connection, before its connection is closed. */
+const holdTimeoutMs = 5000;
+/** While clients are waiting, the queue pings one more server at this interval. */
+const pingIntervalMs = 25;
+
+export interface HandOverQueueOptions {
+  /** Returns the servers that are running. A server must be represented by the same object in every call. */
+  readonly acceptors: () => readonly Acceptor[];
+  readonly details: ConnectionDetails;
+  readonly onTaken: (client: Socket) => void;
+  readonly clock: Clock;
+}
+
+/**
+ * Spreads connections for a process that can't serve them itself, unlike the owner of a `WorkerPool`.
+ *
+ * A socket that has been sent to a server cannot be taken back. So a server receives one socket at a time, and only
+ * right after it has answered a ping or accepted the previous socket. A hung server therefore leaves only a ping
+ * unanswered, and does not hold up a client. Meanwhile clients wait in a single queue, which also covers the start of a
+ * cluster, when clients are up before the servers.
+ */
+export function createHandOverQueue({ acceptors, details, onTaken, clock }: HandOverQueueOptions) {
+  /** The waiting clients, oldest first, each with the monotonic time at which it was queued. */
+  const waiting = new Map<Socket, number>();
+  const asked = new Set<Acceptor>();
+  let rotation = 0;
+  let lastTakenMs = -Infinity;
+  let pings: Timer | undefined;
+  let isClosed = false;
+
+  function hold(client: Socket): void {
+    if (isClosed || client.destroyed) return void client.destroy();
+    waiting.set(client, clock.monotonicMs());
+    pings ??= clock.every(pingIntervalMs, () => {
+      for (const [oldest, sinceMs] of waiting) {
+        if (clock.monotonicMs() - Math.max(sinceMs, lastTakenMs) < holdTimeoutMs) break;
+        oldest.destroy();
+      }
+      if (waiting.size > 0) return askNext();
+      pings?.cancel();
+      pings = undefined;
+    });
+  }
+
+  /** Offers the waiting clients to the next server, round-robin among those that owe no answer. */
+  function askNext(): void {
+    const free = acceptors().filter((one) => !asked.has(one));
+    const acceptor = free[rotation++ % free.length];
+    if (!acceptor) return;
+    asked.add(acceptor);
+    void feed(acceptor).finally(() => asked.delete(acceptor));
+  }
+
+  async function feed(acceptor: Acceptor): Promise<void> {
+    if (!(await acceptor.ping())) return;
+    for (const client of waiting.keys()) {
+      waiting.delete(client);
+      if (!(await acceptor.accept(client, details))) return hold(client);
+      onTaken(client);
+      lastTakenMs = clock.monotonicMs();
+    }
+  }
+
+  return {
+    add: (client: Socket): void => {
+      client.once('close', () => waiting.delete(client));
+      hold(client);
+      askNext();
+    },
+    /** The caller destroys the clients that are still waiting. */
+    close(): void {
+      isClosed = true;
+      pings?.cancel();
     },
   };
 }

@@ -21,7 +21,7 @@ export {
 } from './supervised-process.ts';
 export { type ProcessCalls, createProcessCalls } from './process-calls.ts';
 export { type PoolProcess, type PoolWorker, WorkerPool } from './worker-pool.ts';
-export { type Acceptor, acceptFromSupervisor } from './hand-over.ts';
+export { type Acceptor, acceptFromSupervisor, createHandOverQueue } from './hand-over.ts';
 export {
   hostEnvironment,
   sizedEnvironment,
