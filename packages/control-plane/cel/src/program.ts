@@ -72,7 +72,11 @@ export function compileExpression(source: string, scope: Scope): Compiled {
           return { value, cost: meter.cost, touched: meter.touched };
         } catch (error) {
           if (error instanceof LimitExceeded)
-            return { value: createFailure(error.message), cost: meter.cost, touched: meter.touched };
+            return {
+              value: { ...createFailure(error.message), code: 'COST_LIMIT' },
+              cost: meter.cost,
+              touched: meter.touched,
+            };
           throw error;
         }
       },

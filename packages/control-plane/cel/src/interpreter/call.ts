@@ -6,15 +6,7 @@ import { patternFunctions } from '../syntax/literal-patterns.ts';
 import type { CheckedCall } from '../checker/check.ts';
 import type { Overload } from '../functions/declaration.ts';
 import { areValuesEqual } from '../functions/equality.ts';
-import {
-  listElements,
-  createFailure,
-  type Failure,
-  hasKind,
-  noOverload,
-  typeNameOf,
-  type Value,
-} from '../values/value.ts';
+import { listElements, type Failure, hasKind, noOverload, typeNameOf, type Value } from '../values/value.ts';
 import { planIndex } from './path.ts';
 import {
   constantStep,
@@ -88,7 +80,9 @@ function planMembership(item: Run, items: readonly Value[]): Step {
 
 function mismatch(name: string, args: readonly Value[]): Failure {
   const isOperator = /^[_!@-]/u.test(name);
-  return isOperator ? noOverload : createFailure(`no such overload: ${name}(${args.map(typeNameOf).join(', ')})`);
+  return isOperator
+    ? noOverload
+    : { ...noOverload, message: `no such overload: ${name}(${args.map(typeNameOf).join(', ')})` };
 }
 
 function invoke(name: string, overloads: readonly Overload[], args: readonly Value[], frame: Frame): Value {

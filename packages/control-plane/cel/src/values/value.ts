@@ -66,6 +66,8 @@ export interface TypeValue {
 export interface Failure {
   readonly kind: 'failure';
   readonly message: string;
+  /** Set for the failures that Kubernetes reports in words of their own. */
+  readonly code?: 'COST_LIMIT' | 'NO_OVERLOAD';
 }
 
 /**
@@ -143,7 +145,7 @@ export function createFailure(message: string): Failure {
 }
 
 /** The error for operands that match no overload. */
-export const noOverload = createFailure('no such overload');
+export const noOverload: Failure = { ...createFailure('no such overload'), code: 'NO_OVERLOAD' };
 
 export function createList(values: readonly Value[]): List {
   return { kind: 'list', size: values.length, at: (index) => values[index] ?? null };

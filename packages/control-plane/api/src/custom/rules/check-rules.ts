@@ -153,7 +153,7 @@ class Examination {
     }
     const result = this.#run(judge, variables);
     if (result === undefined) return this.#end(refuse(`validation ${spent}`));
-    if (hasKind(result, 'failure')) return this.#fail(result.message, rule, refuse);
+    if (hasKind(result, 'failure')) return this.#fail(result, rule, refuse);
     if (result === true) return;
     const detail = this.#messageFor(compiled, variables);
     if (detail === undefined) {
@@ -166,14 +166,18 @@ class Examination {
     this.errors.push(errorFor(rule, at, value, detail));
   }
 
-  #fail(message: string, rule: v1.ValidationRule, refuse: (detail: string) => FieldError): void {
+  #fail(
+    { code, message }: Extract<Value, { kind: 'failure' }>,
+    rule: v1.ValidationRule,
+    refuse: (detail: string) => FieldError,
+  ): void {
     const name = nameOf(rule);
-    if (message.startsWith('operation cancelled')) {
+    if (code === 'COST_LIMIT') {
       const why = 'no further validation rules will be run due to call cost exceeds limit for rule';
       return this.#end(refuse(`'${message}': ${why}: ${name}`));
     }
     const noMatch = 'call arguments did not match a supported operator, function or macro signature for rule';
-    const isMismatch = message.startsWith('no such overload');
+    const isMismatch = code === 'NO_OVERLOAD';
     this.errors.push(refuse(isMismatch ? `'${message}': ${noMatch}: ${name}` : `${message} evaluating rule: ${name}`));
   }
 
