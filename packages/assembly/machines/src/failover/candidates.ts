@@ -40,15 +40,15 @@ export async function readCandidates(etcd: EtcdClient, signal: AbortSignal): Pro
 }
 
 /**
- * Returns the leading servers that the server `own` watches, each with its turn among the watchers. Those are the last standbys in the queue, because
- * those started most recently: during an upgrade, they are the ones that run the newer version.
+ * Returns the leaders that the server `own` watches, each with its position among the watchers. The watchers are the
+ * standbys that started last, because during an upgrade those run the newer version.
  */
 export function serversToWatch(candidates: readonly Candidate[], own: string): ReadonlyMap<string, number> {
   const watched = [...identityPrefixes.keys()].flatMap((name) => {
     const [leader, ...rest] = candidates.filter(({ election }) => election === name).map(({ server }) => server);
     const standbys = rest.filter((server) => server !== undefined && server !== leader);
-    const turn = standbys.slice(-watchersPerLeader).indexOf(own);
-    return leader === undefined || turn < 0 ? [] : [[leader, turn] as const];
+    const position = standbys.slice(-watchersPerLeader).indexOf(own);
+    return leader === undefined || position < 0 ? [] : [[leader, position] as const];
   });
   return new Map(watched);
 }
