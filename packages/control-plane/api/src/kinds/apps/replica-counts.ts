@@ -1,7 +1,9 @@
 /**
- * Validates the replica counts in the status of workloads. No count may be negative, and no partial count may exceed
- * `status.replicas`.
+ * Validates and prints the replica counts in the status of workloads. No count may be negative, and no partial count may
+ * exceed `status.replicas`.
  */
+import { integerColumn } from '../../columns.ts';
+import type { ReplicaSet, ReplicationController } from '../../object.ts';
 import { type FieldError, invalidField } from '../../field-error.ts';
 import { nonNegative } from '../../validation/checks.ts';
 
@@ -54,3 +56,12 @@ export function replicaCountErrors(status: Counts = {}, old: Counts = {}): reado
     ...collisionErrors(status, old),
   ];
 }
+
+export const replicaCountColumns = <T extends ReplicaSet | ReplicationController>() => [
+  integerColumn<T>({ name: 'Desired', description: 'The desired number of pods.' }, (one) => one.spec.replicas ?? 0),
+  integerColumn<T>({ name: 'Current', description: 'The current number of pods.' }, (one) => one.status?.replicas ?? 0),
+  integerColumn<T>(
+    { name: 'Ready', description: 'The number of ready pods.' },
+    (one) => one.status?.readyReplicas ?? 0,
+  ),
+];

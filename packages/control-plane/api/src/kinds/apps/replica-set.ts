@@ -1,7 +1,7 @@
 /** Defines the ReplicaSet kind, which maintains a given number of identical pods. */
 import type { ReplicaSet } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { ageColumn, integerColumn, nameColumn } from '../../columns.ts';
+import { ageColumn, nameColumn } from '../../columns.ts';
 import type { FieldError } from '../../field-error.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
@@ -10,7 +10,7 @@ import { validateWorkloadTemplate } from '../../pod/validation/template.ts';
 import { nonNegative } from '../../validation/checks.ts';
 import { checkImmutable } from '../../validation/metadata.ts';
 import { scaleSubresource } from '../../write/scale.ts';
-import { replicaCountErrors } from './replica-counts.ts';
+import { replicaCountColumns, replicaCountErrors } from './replica-counts.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { workloadWarnings } from '../../pod/warnings.ts';
@@ -36,20 +36,7 @@ export const replicaSets = defineKind<ReplicaSet>({
   checksNameOnCreateOnly: true,
   subresources: [scaleSubresource],
   fieldSelectors: { 'status.replicas': ({ status }) => String(status?.replicas ?? 0) },
-  columns: [
-    nameColumn,
-    integerColumn({ name: 'Desired', description: 'The desired number of pods.' }, ({ spec }) => spec.replicas ?? 0),
-    integerColumn(
-      { name: 'Current', description: 'The current number of pods.' },
-      ({ status }) => status?.replicas ?? 0,
-    ),
-    integerColumn(
-      { name: 'Ready', description: 'The number of ready pods.' },
-      ({ status }) => status?.readyReplicas ?? 0,
-    ),
-    ageColumn,
-    ...templateColumns<ReplicaSet>(),
-  ],
+  columns: [nameColumn, ...replicaCountColumns<ReplicaSet>(), ageColumn, ...templateColumns<ReplicaSet>()],
   defaults: (object) => ({
     ...object,
     spec: { ...withDefaults({ replicas: 1 }, object.spec), template: defaultPodTemplate(object.spec.template) },

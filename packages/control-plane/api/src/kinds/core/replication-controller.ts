@@ -2,15 +2,7 @@
  * Defines the ReplicationController kind, the predecessor of ReplicaSet. Its selector is a plain label map without
  * match expressions.
  */
-import {
-  ageColumn,
-  integerColumn,
-  joinOrNone,
-  labelsText,
-  nameColumn,
-  textColumn,
-  wideOnlyColumn,
-} from '../../columns.ts';
+import { ageColumn, joinOrNone, labelsText, nameColumn, textColumn, wideOnlyColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import type { ReplicationController } from '../../object.ts';
@@ -20,7 +12,7 @@ import { validatePodTemplate } from '../../pod/validation/pod-spec.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { matchesLabels, requirementsOfMap } from '../../selector/label-selector.ts';
 import { nonNegative } from '../../validation/checks.ts';
-import { replicaCountErrors } from '../apps/replica-counts.ts';
+import { replicaCountColumns, replicaCountErrors } from '../apps/replica-counts.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { scaleSubresource } from '../../write/scale.ts';
 import { workloadWarnings } from '../../pod/warnings.ts';
@@ -71,15 +63,7 @@ export const replicationControllers = defineKind<ReplicationController>({
   fieldSelectors: { 'status.replicas': ({ status }) => String(status?.replicas ?? 0) },
   columns: [
     nameColumn,
-    integerColumn({ name: 'Desired', description: 'The desired number of pods.' }, ({ spec }) => spec.replicas ?? 0),
-    integerColumn(
-      { name: 'Current', description: 'The current number of pods.' },
-      ({ status }) => status?.replicas ?? 0,
-    ),
-    integerColumn(
-      { name: 'Ready', description: 'The number of ready pods.' },
-      ({ status }) => status?.readyReplicas ?? 0,
-    ),
+    ...replicaCountColumns<ReplicationController>(),
     ageColumn,
     wideOnlyColumn(
       textColumn({ name: 'Containers', description: 'The names of the containers in the pod template.' }, ({ spec }) =>
