@@ -4,16 +4,13 @@
  * queries and observes the current leader, and compares the responses with the ledger, the simulator's record of
  * everything committed.
  */
-import { clampInteger, etcdserverpb, fromId, toId, v3electionpb } from '@flotilla/wire';
+import { clampInteger, fromId, v3electionpb } from '@flotilla/wire';
 import type { KeyState } from '@flotilla/linearizability';
-import { fencePrefix } from '../checks/fence-checks.ts';
 import { textOfBytes } from '../checks/entry-inputs.ts';
-import type { MemberRun } from '../machines/member-run.ts';
-import type { Services } from '../machines/services.ts';
 import type { Chance } from '../environment/chance.ts';
-import { type CallResult, buildCallContext } from './calls.ts';
 import { type ClientContext, sleepSimulated } from './client-context.ts';
-import { headerRevision, txnRequest } from '../checks/requests.ts';
+import { type Contender, createContender } from './contender.ts';
+import { headerRevision } from '../checks/requests.ts';
 import { decodeResponse } from './streams.ts';
 
 type LeaderKey = v3electionpb.LeaderKey.$Properties;
@@ -21,18 +18,16 @@ type LeaderResponse = v3electionpb.LeaderResponse.$Properties;
 
 const electionName = Buffer.from('election');
 const prefix = 'election/';
-const termSeconds = 1;
 
 export class ElectionClient {
   readonly #shared: ClientContext;
   readonly #chance: Chance;
-  readonly #name: string;
-  #values = 0;
+  readonly #own: Contender;
 
   constructor(shared: ClientContext, chance: Chance, number: number) {
     this.#shared = shared;
     this.#chance = chance;
-    this.#name = `e${number}`;
+    this.#own = createContender(shared, chance, `e${number}`);
   }
 
   async run(): Promise<void> {
@@ -43,69 +38,40 @@ export class ElectionClient {
     const { scheduler, marks } = this.#shared;
     while (!this.#shared.isOver) {
       await sleepSimulated(scheduler, this.#chance.between(20, 300));
-      const lease = await this.#grant();
+      const lease = await this.#own.grant();
       const leader = lease !== undefined && (await this.#campaign(lease));
       if (!leader) continue;
       marks.hit('election won');
       for (let i = this.#chance.within(1, 6); i > 0 && !this.#shared.isOver; i--) {
         await sleepSimulated(scheduler, this.#chance.magnitude(1, 800));
         if (this.#chance.happens(0.3)) await this.#proclaim(leader);
-        else await this.#write(leader);
+        else await this.#own.writeFenced('election', textOfBytes(leader.key), clampInteger(leader.rev));
       }
       await this.#resign(leader);
     }
-  }
-
-  async #grant(): Promise<bigint | undefined> {
-    const bytes = etcdserverpb.LeaseGrantRequest.encode({ TTL: termSeconds, ID: fromId(0n) }).finish();
-    const result = await this.#call(async ({ lease }) =>
-      decodeResponse(
-        await lease.LeaseGrant(etcdserverpb.LeaseGrantRequest.decode(bytes), this.#context(bytes)),
-        etcdserverpb.LeaseGrantResponse,
-      ),
-    );
-    return result.kind === 'answered' ? toId(result.value.ID) : undefined;
   }
 
   async #campaign(lease: bigint): Promise<LeaderKey | undefined> {
     const request = v3electionpb.CampaignRequest.create({
       name: electionName,
       lease: fromId(lease),
-      value: Buffer.from(this.#value()),
+      value: Buffer.from(this.#own.nextValue()),
     });
-    const result = await this.#call(({ election }) => election.Campaign(request, this.#context()));
+    const result = await this.#own.call(({ election }) => election.Campaign(request, this.#own.context()));
     if (result.kind !== 'answered') return undefined;
     return decodeResponse(result.value, v3electionpb.CampaignResponse).leader ?? undefined;
   }
 
   async #proclaim(leader: LeaderKey): Promise<void> {
-    const request = v3electionpb.ProclaimRequest.create({ leader, value: Buffer.from(this.#value()) });
-    const result = await this.#call(({ election }) => election.Proclaim(request, this.#context()));
+    const request = v3electionpb.ProclaimRequest.create({ leader, value: Buffer.from(this.#own.nextValue()) });
+    const result = await this.#own.call(({ election }) => election.Proclaim(request, this.#own.context()));
     if (result.kind === 'answered') this.#shared.marks.hit('election proclaimed');
   }
 
   async #resign(leader: LeaderKey): Promise<void> {
     const request = v3electionpb.ResignRequest.create({ leader });
-    const result = await this.#call(({ election }) => election.Resign(request, this.#context()));
+    const result = await this.#own.call(({ election }) => election.Resign(request, this.#own.context()));
     if (result.kind === 'answered') this.#shared.marks.hit('election resigned');
-  }
-
-  /**
-   * Makes a fenced write, which succeeds only if the election key still has the create revision with which this client
-   * won.
-   */
-  async #write({ key, rev }: LeaderKey): Promise<void> {
-    const put = { kind: 'put', key: `${fencePrefix}election`, value: this.#value(), lease: '' } as const;
-    const compares = [{ key: textOfBytes(key), target: 'createRevision', equals: clampInteger(rev) } as const];
-    const bytes = etcdserverpb.TxnRequest.encode(txnRequest({ compares, success: [put], failure: [] })).finish();
-    const result = await this.#call(async ({ kv }) =>
-      decodeResponse(
-        await kv.Txn(etcdserverpb.TxnRequest.decode(bytes), this.#context(bytes)),
-        etcdserverpb.TxnResponse,
-      ),
-    );
-    if (result.kind === 'answered' && result.value.succeeded !== true)
-      this.#shared.marks.hit('fence kept a deposed leader out');
   }
 
   /**
@@ -117,7 +83,7 @@ export class ElectionClient {
       await sleepSimulated(scheduler, this.#chance.magnitude(20, 1000));
       const request = v3electionpb.LeaderRequest.create({ name: electionName });
       const revision = this.#shared.knownRevision;
-      const result = await this.#call(({ election }) => election.Leader(request, this.#context()));
+      const result = await this.#own.call(({ election }) => election.Leader(request, this.#own.context()));
       if (result.kind !== 'answered') continue;
       const answer = decodeResponse(result.value, v3electionpb.LeaderResponse);
       if (headerRevision(answer.header) < revision) {
@@ -140,12 +106,12 @@ export class ElectionClient {
       await sleepSimulated(scheduler, this.#chance.between(20, 300));
       const abort = new AbortController();
       const forMs = this.#chance.magnitude(100, 3000);
-      await this.#call(async ({ election }, { process }) => {
+      await this.#own.call(async ({ election }, { process }) => {
         process.after(forMs, () => abort.abort());
         let last = { created: 0, modified: 0 };
         const { Observe: observe } = election;
         if (typeof observe !== 'function') throw new Error('observing is a stream of its own');
-        for await (const answer of observe(request, { ...this.#context(), signal: abort.signal })) {
+        for await (const answer of observe(request, { ...this.#own.context(), signal: abort.signal })) {
           last = this.#observed(decodeResponse(answer, v3electionpb.LeaderResponse), last);
         }
       });
@@ -186,18 +152,6 @@ export class ElectionClient {
   }
 
   #violate(text: string): void {
-    this.#shared.verdict.violate(`${this.#name} ${text}`);
-  }
-
-  #value(): string {
-    return `${this.#name}.${++this.#values}`;
-  }
-
-  #call<T>(invoke: (services: Services, run: MemberRun) => Promise<T> | T): Promise<CallResult<T>> {
-    return this.#shared.calls.make(this.#name, this.#chance.pick(this.#shared.machines), invoke);
-  }
-
-  #context(bytes: Uint8Array = new Uint8Array(0)): ReturnType<typeof buildCallContext> {
-    return buildCallContext(this.#name, bytes, new AbortController().signal);
+    this.#shared.verdict.violate(`${this.#own.name} ${text}`);
   }
 }
