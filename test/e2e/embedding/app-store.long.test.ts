@@ -1,17 +1,15 @@
 /** Runs the commands of examples/app-store/README.md in a project that has the packed npm package installed. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { cpSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { until } from '@flotilla/base/test/support/until';
 import { busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
 import { trySandbox } from '@flotilla/runtime';
-import t, { type Test } from 'tap';
+import t from 'tap';
 import { longTimeouts, smallCluster, startCluster } from '../../support/cluster.ts';
 import { missingTools } from '../../support/tools.ts';
 import { loadImages } from '../compose/project.ts';
 import { programEntries } from '../workloads/program-entries.ts';
 import { installPackage, repository } from './installed-package.ts';
+import { openShell } from './shell.ts';
 
 const example = join(repository, 'examples/app-store');
 const readme = readFileSync(join(example, 'README.md'), 'utf8');
@@ -22,31 +20,6 @@ function blockWith(words: string): string {
   const found = [...readme.matchAll(/```\w+\n([^]*?)```/g)].find(([block]) => block.includes(words))?.[1];
   if (found === undefined) throw new Error(`the README has no block with "${words}"`);
   return found;
-}
-
-/** Starts one bash process, so that its variables and jobs last. Returns a function that runs commands in it. */
-function openShell(t: Test, cwd: string, env: NodeJS.ProcessEnv) {
-  const shell = spawn('bash', ['-e'], { cwd, env: { ...process.env, ...env }, detached: true });
-  const closed = once(shell, 'close');
-  t.teardown(async () => {
-    shell.kill();
-    await closed;
-  });
-  // `kill 0` ends only the shell's jobs, because the shell has its own process group.
-  shell.stdin.write(`trap 'kill -9 0' EXIT\nPATH=$PWD/node_modules/.bin:$PATH\n`);
-  let output = '';
-  for (const stream of [shell.stdout, shell.stderr])
-    stream.setEncoding('utf8').on('data', (text: string) => (output += text));
-  const marker = 'the block has ended\n';
-  return async function run(commands: string): Promise<string> {
-    output = '';
-    shell.stdin.write(`{ ${commands}\n} < /dev/null; printf '${marker}'\n`);
-    await until(`these commands have ended:\n${commands}`, () => {
-      if (shell.signalCode !== null) throw new Error(`one of these commands failed:\n${commands}\n${output}`);
-      return output.includes(marker);
-    });
-    return output.replace(marker, '');
-  };
 }
 
 /** Returns a command that connects to a port of store-1 with a certificate from `certs/`, and prints the outcome. */

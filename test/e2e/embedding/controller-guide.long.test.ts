@@ -2,8 +2,6 @@
  * Follows docs/guides/write-a-controller.md as a new user would. It runs the guide's files and commands in a project
  * that has the packed npm package installed.
  */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { cpSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -13,7 +11,7 @@ import { busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench'
 import { trySandbox } from '@flotilla/runtime';
 import { configMaps, createApiClient, events, leases, loadKubeconfig, pods, serviceAccounts } from 'flotilla/client';
 import type { ApiClient } from 'flotilla/client';
-import t, { type Test } from 'tap';
+import t from 'tap';
 import { parse } from 'yaml';
 import { controlPlaneMissing, startControlPlane } from '../../support/control-plane/control-plane.ts';
 import { loadImages } from '../compose/project.ts';
@@ -21,6 +19,7 @@ import { longTimeouts, runCommand, smallCluster, startCluster } from '../../supp
 import { missingTools } from '../../support/tools.ts';
 import { programEntries } from '../workloads/program-entries.ts';
 import { installPackage, repository } from './installed-package.ts';
+import { openShell } from './shell.ts';
 
 const guide = readFileSync(join(repository, 'docs/guides/write-a-controller.md'), 'utf8');
 
@@ -43,38 +42,6 @@ writeFileSync(join(project, 'package.json'), '{ "type": "module" }');
 cpSync(join(repository, 'examples/controller'), project, { recursive: true });
 
 const read = (name: string): string => readFileSync(join(project, name), 'utf8');
-
-/**
- * Starts a single bash process in the project, so that background jobs survive from one block of commands to the next.
- * Returns a function that runs a block and returns its output.
- */
-function openShell(t: Test, env: NodeJS.ProcessEnv) {
-  const shell = spawn('bash', ['-e'], { cwd: project, env: { ...process.env, ...env }, detached: true });
-  const closed = once(shell, 'close');
-  t.teardown(async () => {
-    shell.kill();
-    await closed;
-  });
-  // Kill the shell's background jobs when the shell is killed or a command fails. `kill 0` is safe because the shell
-  // has its own process group.
-  shell.stdin.write("trap 'kill -9 0' EXIT\n");
-  shell.stdin.write('PATH="$PWD/node_modules/.bin:$PATH"\n');
-  // Replace npx with a shell function that runs the same programs, to avoid loading npm on every call.
-  shell.stdin.write('npx() { "node_modules/.bin/$@"; }\n');
-  let output = '';
-  for (const stream of [shell.stdout, shell.stderr])
-    stream.setEncoding('utf8').on('data', (text: string) => (output += text));
-  const marker = 'the block has ended\n';
-  return async function run(commands: string): Promise<string> {
-    output = '';
-    shell.stdin.write(`{ ${commands}\n} < /dev/null; printf '${marker}'\n`);
-    await until(`these commands have ended:\n${commands}`, () => {
-      if (shell.signalCode !== null) throw new Error(`one of these commands failed:\n${commands}\n${output}`);
-      return output.includes(marker);
-    });
-    return output.replace(marker, '');
-  };
-}
 
 function untilGreeted(client: ApiClient, text: string | undefined): Promise<void> {
   return until(`the ConfigMap says ${text}`, async () => {
@@ -114,7 +81,7 @@ t.test(
     const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts, runtime: 'sandbox', keepsRoot: true });
     const client = createApiClient({ ...(await loadKubeconfig(cluster.kubeconfig)), transport: 'rest' });
     t.teardown(() => client.close());
-    const run = openShell(t, { KUBECONFIG: cluster.kubeconfig, HOME: cluster.directory });
+    const run = openShell(t, project, { KUBECONFIG: cluster.kubeconfig, HOME: cluster.directory });
     // The steps are not subtests, because each depends on the previous one and a step that throws should end the whole
     // test.
     const step = async (title: string, work: () => Promise<void>): Promise<void> => {
@@ -188,7 +155,7 @@ t.test(
     const { kubeconfig, server, tls } = await startControlPlane(t, { store: 'real', apiserver: 'real' });
     const client = createApiClient({ server, tls, transport: 'rest' });
     t.teardown(() => client.close());
-    const run = openShell(t, { KUBECONFIG: kubeconfig });
+    const run = openShell(t, project, { KUBECONFIG: kubeconfig });
     await run('node install.js; flotilla apply -f rbac.yaml -f first-greeting.yaml');
     const account = { namespace: 'default', name: 'greeter' };
     const request = { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenRequest', metadata: account, spec: {} };

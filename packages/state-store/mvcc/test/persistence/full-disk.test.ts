@@ -241,16 +241,7 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
       const { options, failures, generations } = stateIn(join(t.testdirName, 'target'), disk);
       const target = await openState(options);
       await applyAndFlush(target, entriesOf(1));
-      const snapshot = source.state.exportSnapshot();
-      const incoming = await target.state.receiveSnapshot(snapshot);
-      for await (const chunk of snapshot.chunks) await incoming.write(chunk);
-      await snapshot.close();
-      disk.isFull = true;
-      applyAll(target.store, entriesOf(2));
-      target.state.logSyncedTo(target.store.appliedIndex);
-      const flushed = target.state.flush();
-      markHandled(flushed);
-      await disk.waiting();
+      const { incoming, flushed } = await receiveBeforeBlockedFlush({ source, target, disk });
       const rejections = disk.rejections;
       const installed: Promise<OpenedState> = finished(incoming);
       await until(() => disk.rejections > rejections);
@@ -299,16 +290,7 @@ t.test(
     const disk = new TestDisk();
     const { options, failures } = inMemory('', disk);
     const target = await openState(options);
-    const snapshot = source.state.exportSnapshot();
-    const incoming = await target.state.receiveSnapshot(snapshot);
-    for await (const chunk of snapshot.chunks) await incoming.write(chunk);
-    await snapshot.close();
-    disk.isFull = true;
-    applyAll(target.store, entriesOf(2));
-    target.state.logSyncedTo(target.store.appliedIndex);
-    const flushed = target.state.flush();
-    markHandled(flushed);
-    await disk.waiting();
+    const { incoming, flushed } = await receiveBeforeBlockedFlush({ source, target, disk });
     // Free disk space without waking the write that is waiting for it, so that the incoming snapshot replaces and
     // closes the old state before that write retries.
     disk.isFull = false;
@@ -432,3 +414,26 @@ t.test('repeatedly failing writes on a full disk leave no extra value files behi
   t.equal((await readdir(join(directory, 'values'))).length, 1, 'what it put out of use is removed');
   await database.close();
 });
+
+/** Sends the chunks of a snapshot to `target`, and then leaves a flush of `target` waiting for disk space. */
+async function receiveBeforeBlockedFlush({
+  source,
+  target,
+  disk,
+}: {
+  source: OpenedState;
+  target: OpenedState;
+  disk: TestDisk;
+}) {
+  const snapshot = source.state.exportSnapshot();
+  const incoming = await target.state.receiveSnapshot(snapshot);
+  for await (const chunk of snapshot.chunks) await incoming.write(chunk);
+  await snapshot.close();
+  disk.isFull = true;
+  applyAll(target.store, entriesOf(2));
+  target.state.logSyncedTo(target.store.appliedIndex);
+  const flushed = target.state.flush();
+  markHandled(flushed);
+  await disk.waiting();
+  return { incoming, flushed };
+}

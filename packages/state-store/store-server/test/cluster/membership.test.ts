@@ -1,22 +1,27 @@
 /** Tests adding a member to a running cluster. */
 import { silentLogger } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { addMember, planNewcomer } from '../support/growing.ts';
 import { connect, planCluster, startMember } from '../support/cluster.ts';
 
 const key = (text: string): Buffer => Buffer.from(text);
 
+async function startAlone(t: Test) {
+  const plan = await planCluster(1, {}, { onRamDisk: true });
+  t.teardown(() => plan.clean());
+  const [one] = plan.members;
+  if (!one) throw new Error('no member');
+  const first = await startMember(one);
+  await first.ready;
+  const client = connect(plan.endpoints[0] ?? '');
+  return { plan, one, first, client };
+}
+
 t.test(
   'a member added to a single-member cluster joins, gets the data, and is still a member after a restart',
   async (t) => {
-    const plan = await planCluster(1, {}, { onRamDisk: true });
-    t.teardown(() => plan.clean());
-    const [one] = plan.members;
-    if (!one) throw new Error('no member');
-    const first = await startMember(one);
-    await first.ready;
-    const client = connect(plan.endpoints[0] ?? '');
+    const { plan, one, first, client } = await startAlone(t);
     for (let i = 0; i < 20; i++) await client.kv.Put({ key: key(`k${i}`), value: key('v') });
 
     const { member, id } = await addMember(client, await planNewcomer(plan, 'two'));
@@ -45,13 +50,7 @@ t.test(
 t.test(
   'a single-member cluster drops old log entries from memory, so a joining member receives a snapshot',
   async (t) => {
-    const plan = await planCluster(1, {}, { onRamDisk: true });
-    t.teardown(() => plan.clean());
-    const [one] = plan.members;
-    if (!one) throw new Error('no member');
-    const first = await startMember(one);
-    await first.ready;
-    const client = connect(plan.endpoints[0] ?? '');
+    const { plan, first, client } = await startAlone(t);
     await client.kv.Put({ key: key('early'), value: key('v') });
     // Force the applied state to disk with a physical compaction, which responds only once that state is durable.
     const { header } = await client.kv.Put({ key: key('later'), value: key('v') });
