@@ -64,6 +64,15 @@ t.test('startCluster starts a working cluster with simulated pods inside the tes
     for (const name of ['own', 'plain']) await cluster.client.resource(nodes).delete({ name });
   });
 
+  await t.test('apply() removes the fields that a later version of an object has dropped', async (t) => {
+    const place = await cluster.namespace();
+    for (const data of [{ kept: '1', dropped: '2' }, { kept: '1' }])
+      await place.apply({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'less' }, data });
+    const { data } = await cluster.client.resource(configMaps).get({ namespace: place.name, name: 'less' });
+    t.same(data, { kept: '1' });
+    await place.delete();
+  });
+
   await t.test(
     'apply() accepts glob patterns, directories and objects, and rejects paths that match no manifest',
     async (t) => {

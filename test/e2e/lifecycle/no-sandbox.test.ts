@@ -25,5 +25,12 @@ t.test(
     await until('up has said the same', () => cluster.printed().includes(said));
     const nodes = await cluster.kubectl('get', 'nodes', '-o', 'wide');
     t.match(nodes.stdout, /process:\/\/\d\S+ \(for a sandbox, .+\)\n/);
+
+    await cluster.stop();
+    // A start with the sandbox leaves this file behind.
+    await cluster.shell(`echo {} >${cluster.state}/egress.json`);
+    const again = await cluster.shell(`${node} ${flotillaCommand} up --config e2e.yaml --detach`);
+    if (again.code === 0) await cluster.flotilla('down');
+    t.match(again, { code: 1, stderr: /would now lose their isolation/ }, 'a cluster that had the sandbox refuses');
   },
 );

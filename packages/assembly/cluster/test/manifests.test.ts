@@ -56,3 +56,11 @@ void t.test('a manifest that is indented with no-break spaces is refused with th
   const text = 'apiVersion: v1\nkind: Pod\nmetadata:\n\u00A0\u00A0name: a\n';
   t.throws(() => parseManifests(text, 'm.yaml'), /has no metadata.name; line 4 has a no-break space/);
 });
+
+void t.test('the items of a typed list, such as a SecretList, get its kind if they have none', async (t) => {
+  const text = '{ apiVersion: v1, kind: SecretList, items: [{ metadata: { name: a } }, { metadata: { name: b } }] }';
+  t.strictSame(
+    parseManifests(text, 'm.yaml').map(({ apiVersion, kind, name }) => `${apiVersion} ${kind} ${name}`),
+    ['v1 Secret a', 'v1 Secret b'],
+  );
+});

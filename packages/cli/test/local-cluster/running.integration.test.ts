@@ -81,6 +81,13 @@ void t.test('flotilla up --detach succeeds on a running cluster only if the sett
   write('dev.json', config);
 });
 
+void t.test('flotilla up --apply removes what the file has dropped', async (t) => {
+  const apply = (data: object) => output(['up', '--detach', '--apply', write('less.json', { ...map('less'), data })]);
+  await apply({ kept: '1', dropped: '2' });
+  t.match(await apply({ kept: '1' }), 'configmap/less configured');
+  t.strictSame((JSON.parse(await output('get configmap less -o json')) as { data: object }).data, { kept: '1' });
+});
+
 void t.test("flotilla status prints the cluster's problems before its store members, and exits with 1", async (t) => {
   write('manifests/broken.yaml', '{');
   await up.printed(/s {2}! .*broken\.yaml/);

@@ -9,7 +9,7 @@ import {
   keyOf,
   nameOfKey,
 } from '@flotilla/api-client';
-import { createManualClock, createTaskGroup } from '@flotilla/base';
+import { createManualClock, createTaskGroup, silentLogger } from '@flotilla/base';
 import t, { type Test } from 'tap';
 import { allControllers } from '../dist/all-controllers.js';
 import { createCaches } from '../dist/caches/caches.js';
@@ -35,6 +35,19 @@ t.test('a stopping controller manager releases its leadership before it cancels 
   }
   await manager.close();
   t.same([...leadersAtCancel], [undefined]);
+});
+
+t.test('a controller manager whose lease has expired resumes its term if nobody has led meanwhile', async (t) => {
+  const cluster = await startCluster({ nodes: 0 });
+  t.teardown(() => cluster.close());
+  const logged: string[] = [];
+  const logger = { ...silentLogger, info: (message: string) => void logged.push(message), child: () => logger };
+  await cluster.startControllers({ logger });
+  await cluster.clock.advance(100);
+  cluster.server.elections.expireLease('kube-controller-manager');
+  await cluster.clock.advance(10_000);
+  t.ok(logged.includes('nobody led in between; the term continues'));
+  t.notOk(logged.includes('no longer leading'));
 });
 
 t.test('with leader election disabled, the controllers run without joining an election', async (t) => {

@@ -19,7 +19,7 @@ import {
   storageClasses,
 } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
-import { systemClock } from '@flotilla/base';
+import { createManualClock, silentLogger, systemClock } from '@flotilla/base';
 import { Metrics } from '@flotilla/base/metrics';
 import { defaultConfiguration, readConfiguration, startScheduler } from '@flotilla/scheduler';
 import { schedulerMetrics } from '@flotilla/scheduler/metrics';
@@ -333,6 +333,21 @@ t.test('a scheduler whose caches are still syncing does not take leadership ahea
   await run(500);
   t.equal(await place('p'), 'a');
   release();
+});
+
+t.test('a scheduler whose lease has expired resumes its term if nobody has led meanwhile', async (t) => {
+  const clock = createManualClock();
+  const server = createMemoryServer({ clock });
+  const logged: string[] = [];
+  const logger = { ...silentLogger, info: (message: string) => void logged.push(message), child: () => logger };
+  const configuration = defaultConfiguration;
+  const scheduler = await startScheduler({ client: server.client(), configuration, identity: 's', clock, logger });
+  t.teardown(() => scheduler.close());
+  await clock.advance(1_000);
+  server.elections.expireLease('kube-scheduler');
+  await clock.advance(10_000);
+  t.ok(logged.includes('nobody led in between; the term continues'));
+  t.notOk(logged.includes('no longer leading'));
 });
 
 t.test('the scheduler yields to the event loop between slow scheduling cycles', async (t) => {

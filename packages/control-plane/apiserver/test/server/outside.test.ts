@@ -5,11 +5,13 @@ import { createServer } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { dialTcp, joinSockets, systemClock, systemRandomness } from '@flotilla/base';
+import { apiServerOptionTable, apiServerOptions } from '@flotilla/apiserver';
+import { dialTcp, joinSockets, parseOptions, systemClock, systemRandomness } from '@flotilla/base';
 import { loadWebhookKubeconfig } from '@flotilla/base/kubeconfig';
 import { createOutsideHttps } from '@flotilla/base/outside-https';
 import t from 'tap';
 import { openIdProvider } from '../../dist/authentication/oidc/provider.js';
+import { diskFiles } from '../../dist/config/file-source.js';
 import { chooseProxy, reachOutside } from '../../dist/egress/outside.js';
 import { createWebhookClient } from '../../dist/egress/post-json.js';
 import { reviewWebhook } from '../../dist/egress/review-webhook.js';
@@ -112,4 +114,13 @@ t.test('a URL that names a Service or loopback gets no proxy', async (t) => {
     [...direct, ...proxied].filter((host) => !choose(new URL(`https://${host}`))),
     direct,
   );
+});
+
+t.test("the API server's options take the machine's CAs from the one reading of its configuration", async (t) => {
+  const { cert, key } = await authority.server(names);
+  const files: Readonly<Record<string, string>> = { cert, key };
+  const argv = ['--tls-cert-file=cert', '--tls-private-key-file=key'];
+  const source = { ...diskFiles, readText: (path: string) => files[path] ?? '', readMachineCas: () => [another.ca] };
+  const { outsideHttps } = await apiServerOptions(parseOptions(apiServerOptionTable, { argv, env: {} }), source);
+  t.strictSame(outsideHttps?.cas(), [another.ca]);
 });

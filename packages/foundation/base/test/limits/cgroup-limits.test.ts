@@ -23,6 +23,11 @@ const cases: readonly (readonly [string, Readonly<Record<string, string>>, objec
     { cores: 1.5 },
   ],
   [
+    'a quota between two looser ones',
+    { ...v2, '/cg/a/cpu.max': '4 1', '/cg/a/b/cpu.max': '2 1', '/cg/a/b/c/cpu.max': '3 1' },
+    { cores: 2 },
+  ],
+  [
     'a v2 ancestor that its other children have nearly filled',
     {
       ...v2,

@@ -43,6 +43,16 @@ t.test("the AppArmor profile in a static pod's annotation is applied, or the pod
   }
 });
 
+t.test('the default AppArmor profile is also refused if only an annotation names it', async (t) => {
+  const container = { name: 'main', image: 'web' };
+  const annotations = { 'container.apparmor.security.beta.kubernetes.io/main': 'runtime/default' };
+  const pod = { metadata: { name: 'web', annotations }, spec: { containers: [container] } } as never;
+  const judge = (rejects: readonly string[]) =>
+    createFieldChecks({ ignores: [], rejects, recordEvent: () => undefined }).rejectionOf(pod, container)?.message;
+  t.match(judge(findRejectedFields.sandbox), 'metadata.annotations');
+  t.equal(judge(findRejectedFields.containerd), undefined);
+});
+
 t.test('a pod that asks to be confined by SELinux is refused only on a machine that enforces SELinux', async (t) => {
   const modes = t.testdir({ enforcing: '1', permissive: '0' });
   for (const [mode, seLinuxOptions, expected] of [

@@ -44,7 +44,11 @@ function createHelm() {
     echo "$*\${input:+ < $input}" >> "$here/calls"
     [ "$1" = env ] && exec env
     [ -f "$here/$1.error" ] && { cat "$here/$1.error" >&2; exit 1; }
-    if [ "$1" = pull ]; then for last; do :; done; mkdir -p "\${last#*=}/nginx/crds"; exec cp "$here/pull" "\${last#*=}/nginx/crds/a.json"; fi
+    if [ "$1" = pull ]; then
+      for last; do crds="\${last#*=}/nginx/crds"; done
+      mkdir -p "$crds"
+      exec cp "$here"/*.json "$crds"
+    fi
     [ ! -f "$here/$1" ] || exec cat "$here/$1"`;
   writeFileSync(path, script, { mode: 0o755 });
   let takenCount = 0;
@@ -304,7 +308,11 @@ t.test(
       metadata: { namespace: childNamespace, name: 'login' },
       stringData: { username: 'me', password: 'pw' },
     });
-    helm.answer('pull', JSON.stringify(widgetDefinition));
+    const gadgetDefinition = JSON.stringify(widgetDefinition)
+      .replaceAll('widget', 'gadget')
+      .replaceAll('Widget', 'Gadget');
+    helm.answer('a.json', JSON.stringify(widgetDefinition));
+    helm.answer('b.json', gadgetDefinition);
     t.equal((await deploy({ replaceCRDs: true, skipCRDs: true })).calls.length, 2);
     const { calls } = await deploy({ replaceCRDs: true, chartPullSecret: { name: 'login' } });
     t.strictSame(
@@ -318,6 +326,7 @@ t.test(
       (await get(customResourceDefinitions, widgetDefinition.metadata))?.metadata.managedFields?.[0]?.manager,
       'helm',
     );
+    t.ok(await get(customResourceDefinitions, { name: widgetDefinition.metadata.name.replace('widget', 'gadget') }));
   },
 );
 
