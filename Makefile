@@ -19,12 +19,15 @@ help: ## print this list; the values in parentheses are example settings, and no
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
 
 PACKAGES := $(patsubst %/src,%,$(wildcard packages/*/src packages/*/*/src))
-MANIFESTS := package.json package-lock.json $(PACKAGES:=/package.json)
+MANIFESTS := package.json package-lock.json $(PACKAGES:=/package.json) tools/dependencies/package.json
 # The marker file of the npm installation that code generation depends on. In a fresh clone, `make up` overrides it with
 # the marker of a smaller installation.
 INSTALLED := node_modules/.installed
 # Without --ignore-scripts, `npm ci` would run `make prepare`. No dependency needs its install script.
-NPM_FLAGS := --ignore-scripts --prefer-offline --no-audit --no-fund --no-update-notifier --loglevel=error
+NPM_CI := npm ci --workspaces --include=dev --include=optional --ignore-scripts --prefer-offline --no-audit --no-fund \
+--no-update-notifier --loglevel=error
+# Leaves out tools/dependencies: the test runner, the linters and the client libraries that tests use.
+ONLY_PACKAGES := $(PACKAGES:%=--workspace=%)
 
 MIN_NODE := $(shell sed -nE 's/.*"node": ">=([0-9.]+)".*/\1/p' package.json)
 check-node = node -e 'process.exit(+(process.versions.node.localeCompare("$(MIN_NODE)", "en", { numeric: true }) < 0))' || \
@@ -33,16 +36,15 @@ check-node = node -e 'process.exit(+(process.versions.node.localeCompare("$(MIN_
 node_modules/.installed: $(MANIFESTS)
 	@$(check-node)
 	@echo 'make: installing the libraries and the tools for tests'
-	@npm ci --include=dev --include=optional $(NPM_FLAGS)
+	@$(NPM_CI) --include-workspace-root
 	@node_modules/.bin/tap build
 	@touch $@
 
-# Installs only the dependencies of the workspaces. It skips the root package's development tools: the test runner, the
-# linters and the client libraries that tests use. `--legacy-peer-deps` skips TypeScript, an optional peer of Valibot.
+# `--legacy-peer-deps` skips TypeScript, an optional peer of Valibot.
 node_modules/.installed-for-up: $(MANIFESTS)
 	@$(check-node)
 	@echo 'make: installing the libraries (the tools for tests are left out)'
-	@npm ci --include=dev --include=optional --workspaces --legacy-peer-deps $(NPM_FLAGS)
+	@$(NPM_CI) $(ONLY_PACKAGES) --legacy-peer-deps
 	@touch $@
 
 WIRE := packages/foundation/wire
@@ -80,7 +82,7 @@ bundle: generated
 generated: $(INSTALLED) $(PROTO) $(API)/gen/fields.js
 
 # npm runs this before it packs the package, twice when it installs it from a Git URL, and after an installation in a
-# clone. Except when packing, npm has usually installed the libraries already. It prints to standard error, because
+# clone. Because of .npmrc, npm has not installed the packages' libraries. It prints to standard error, because
 # `npm pack --json` owns standard output, and npm 10 runs it in spite of --ignore-scripts.
 #
 # For `npm install --global GIT-URL`, npm installs its temporary clone globally too, as a link, and would then unpack the
@@ -91,7 +93,8 @@ ifneq ($(filter pack publish,$(npm_command)),)
 	@$(MAKE) --no-print-directory bundle >&2
 else
 	@$(check-node)
-	@[ -e node_modules/.bin/tsc ] || npm ci --global=false --location=project --include=dev --include=optional $(NPM_FLAGS) >&2
+	@[ -e node_modules/.bin/tsc ] && [ -e node_modules/@flotilla/cli ] || \
+	$(NPM_CI) $(ONLY_PACKAGES) --include-workspace-root --global=false --location=project >&2
 	@$(MAKE) --no-print-directory bundle INSTALLED=package-lock.json >&2
 	@case "$$npm_package_resolved" in */git-clone*) link="$$npm_config_global_prefix/lib/node_modules/flotilla"; \
 	if [ -L "$$link" ] && [ "$$link" -ef . ]; then rm "$$link" && mkdir "$$link"; fi; esac

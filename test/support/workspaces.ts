@@ -11,5 +11,7 @@ const manifest = JSON.parse(readFileSync(new URL('../../package.json', import.me
 
 /** Maps a package's name without its scope to its directory in the repository: `raft` → `packages/state-store/raft`. */
 export const workspaces: ReadonlyMap<string, string> = new Map(
-  manifest.workspaces.map((directory) => [basename(directory), directory]),
+  manifest.workspaces
+    .filter((path) => path.startsWith('packages/'))
+    .map((directory) => [basename(directory), directory]),
 );

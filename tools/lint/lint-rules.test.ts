@@ -6,6 +6,7 @@ import { basename, join } from 'node:path';
 import * as testRun from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { root } from '#support/runner/suites.js';
+import { workspaces } from '#support/workspaces.js';
 
 const refused = {
   'an exported flag for the size': 'export const isFullSize = true;',
@@ -161,8 +162,7 @@ t.test('the lint rule no-recursive-removal reports recursive removals by Node an
 });
 
 t.test('of the scripts that oxlint does not read, only two that meet no mount point remove recursively', async (t) => {
-  const { workspaces } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { workspaces: string[] };
-  const scripts = workspaces
+  const scripts = [...workspaces.values()]
     .map((workspace) => join(root, workspace, 'src'))
     .flatMap((source) => readdirSync(source, { recursive: true, encoding: 'utf8' }).map((name) => join(source, name)))
     .filter((file) => /\.(sh|pl|cjs)$/.test(file));

@@ -11,8 +11,7 @@ export const root = fileURLToPath(new URL('../../../', import.meta.url));
 
 /** Maps a package's name without its scope to its directory in the repository: `raft` → `packages/state-store/raft`. */
 export const workspaces = new Map(
-  JSON.parse(readFileSync(`${root}package.json`, 'utf8')).workspaces.map((directory) => [
-    basename(directory),
-    directory,
-  ]),
+  JSON.parse(readFileSync(`${root}package.json`, 'utf8'))
+    .workspaces.filter((directory) => directory.startsWith('packages/'))
+    .map((directory) => [basename(directory), directory]),
 );
