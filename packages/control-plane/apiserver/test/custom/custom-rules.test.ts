@@ -72,6 +72,24 @@ t.test(
   },
 );
 
+t.test('a rule that fails to evaluate says whether its types did not match or its cost was too high', async (t) => {
+  const square = withRules({ rule: 'self.all(x, self.all(y, x + y >= 0))' });
+  const properties = {
+    a: { type: 'integer', ...withRules({ rule: '1 / self > 0' }) },
+    b: { 'x-kubernetes-int-or-string': true, ...withRules({ rule: 'self > 1' }) },
+    c: { type: 'array', maxItems: 600, items: { type: 'integer' }, ...square },
+  };
+  await client.create(definitions, definition('failings', ofSpec({ properties })));
+  await untilCondition(client, 'failings.example.com', 'Established');
+  const spec = { a: 0, b: 'text', c: Array.from({ length: 600 }, () => 1) };
+  const object = { apiVersion: 'example.com/v1', kind: 'Failing', metadata: { name: 'a' }, spec };
+  t.match(causesOf(await client.create('/apis/example.com/v1/namespaces/default/failings', object)), [
+    /^spec.a: .* evaluating rule: /,
+    /^spec.b: .*'no such overload': call arguments did not match/,
+    /^spec.c: .*due to call cost exceeds limit for rule/,
+  ]);
+});
+
 t.test('a CRD is rejected if its validation rules are invalid or exceed the estimated cost budget', async (t) => {
   const list = { type: 'array', items: { type: 'string' } };
   const item = { type: 'object', properties: { b: { type: 'integer' } }, ...withRules({ rule: 'self.b > oldSelf.b' }) };
