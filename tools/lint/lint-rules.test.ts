@@ -188,8 +188,25 @@ const mechanisms: Readonly<Record<string, readonly [readonly string[], readonly 
     ['await yieldToEventLoop();'],
   ],
   'no-error-text': [
-    ["error.message.includes('a');", '/a/.test(errorMessageOf(thrown));', "cause.message === 'a';"],
-    ["error.code === 'a';", 'log(error.message);', "event.message.includes('a');"],
+    [
+      "error.message.includes('a');",
+      '/a/.test(errorMessageOf(thrown));',
+      "cause.message === 'a';",
+      "event.message.includes('a');",
+      "all.filter(({ message }) => message?.startsWith('a'));",
+      "const text = errorMessageOf(error); text.includes('a');",
+      "const { message: text = '' } = status; /a/.exec(text);",
+      "/a/.test(status?.message ?? '');",
+      "message.toLowerCase().includes('a');",
+      "message === 'a';",
+    ],
+    [
+      "error.code === 'a';",
+      'log(error.message);',
+      "message === '' || old.message === message;",
+      'messages.includes(message);',
+      "{ const text = error.message; log(text); } text.includes('a');",
+    ],
   ],
   'no-promise-lock': [
     ['last = last.then(work);', 'this.last = this.last.then(work).catch(log);'],

@@ -16,10 +16,49 @@ function findAround(node, isWanted) {
 
 const ban = (message, visitors) => ({ create: (context) => visitors((node) => context.report({ node, message })) });
 
+/** Returns the value behind a default, an optional chain, or a method that only tidies a string. */
+function unwrapText(node) {
+  if (node?.type === 'ChainExpression') return unwrapText(node.expression);
+  if (node?.type === 'LogicalExpression') return unwrapText(node.left);
+  const isTidied =
+    node?.type === 'CallExpression' && /^(trim|toLowerCase|replace|replaceAll|slice)$/.test(lastName(node.callee));
+  return isTidied ? unwrapText(node.callee.object) : node;
+}
+
 /** True for `error.message`, `error.details` and `errorMessageOf(error)`. */
 function isErrorText(node) {
   if (node?.type === 'CallExpression') return lastName(node.callee) === 'errorMessageOf';
   return /^(message|details)$/.test(node?.property?.name) && /error$|^cause$/i.test(lastName(node.object));
+}
+
+const isInside = (node, ancestor) => node === ancestor || (Boolean(node.parent) && isInside(node.parent, ancestor));
+
+function findTextDecisions(report) {
+  /** The variables that were initialized with a message. */
+  const copies = [];
+  const isMessage = (wrapped) => {
+    const node = unwrapText(wrapped);
+    if (isErrorText(node) || lastName(node) === 'message') return true;
+    return copies.some(({ name, block }) => name !== undefined && name === node?.name && isInside(node, block));
+  };
+  const isProse = ({ type, value }) => type === 'TemplateLiteral' || (typeof value === 'string' && value !== '');
+  return {
+    VariableDeclarator({ id, init, parent }) {
+      if (id.name && isMessage(init)) copies.push({ name: id.name, block: parent.parent });
+      for (const { key, value } of id.properties ?? [])
+        if (key?.name === 'message') copies.push({ name: (value.left ?? value).name, block: parent.parent });
+    },
+    CallExpression({ callee, arguments: [first] }) {
+      const method = lastName(callee);
+      if (/^(includes|startsWith|endsWith|match|matchAll|search|indexOf)$/.test(method) && isMessage(callee.object))
+        report(callee);
+      if (/^(test|exec)$/.test(method) && isMessage(first)) report(first);
+    },
+    BinaryExpression({ operator, left, right }) {
+      // Comparing two messages only detects a change.
+      if (/^[!=]==$/.test(operator) && (isErrorText(left) || (isMessage(left) && isProse(right)))) report(left);
+    },
+  };
 }
 
 /** True if `node` is a chain of calls such as `start.then(…).catch(…)`. */
@@ -49,14 +88,7 @@ export default {
     })),
     'no-error-text': ban(
       "Decide by the error's code. Only the adapter of an outside program may read its messages.",
-      (report) => ({
-        CallExpression({ callee, arguments: [first] }) {
-          const method = lastName(callee);
-          if (/^(includes|startsWith|endsWith|match)$/.test(method) && isErrorText(callee.object)) report(callee);
-          if (/^(test|exec)$/.test(method) && isErrorText(first)) report(first);
-        },
-        BinaryExpression: ({ operator, left }) => /^[!=]==$/.test(operator) && isErrorText(left) && report(left),
-      }),
+      findTextDecisions,
     ),
     'no-promise-lock': {
       create: (context) => ({

@@ -2,6 +2,7 @@
  * Formats the error that ends a command as a message for the user. A stack trace is never printed: for an unexpected
  * error, it is saved to a file.
  */
+/* oxlint-disable mechanisms/no-error-text -- only adds advice to Node's text, which may come from another process */
 import { existsSync, mkdtempSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';

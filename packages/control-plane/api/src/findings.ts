@@ -83,6 +83,8 @@ export interface Finding {
   readonly cause: string;
   /** Advice on how to fix the problem, as a sentence without a final period. */
   readonly remedy: string;
+  /** The node, as `node/NAME`, on which a port answers locally but not to another machine. */
+  readonly blockedAt?: string;
 }
 
 export function isWorkloadFinding({ code }: Finding): boolean {

@@ -335,6 +335,8 @@ export {
   unsupportedMediaType,
 } from './status.ts';
 export type { GroupResource } from './status.ts';
+export { classifyRejection, portInUseCause } from './explain/rejections.ts';
+export { missingRequest, probeFailure } from './explain/status-messages.ts';
 export { buildTable } from './table.ts';
 export type { IncludeObject, Table } from './table.ts';
 export { kinds, builtinKinds } from './kinds/index.ts';
@@ -506,6 +508,7 @@ export {
   imageHealthcheckCondition,
   missingBindSource,
   missingImageVolumes,
+  readStartError,
 } from './docker/reports.ts';
 export {
   type DockerServiceOptions,

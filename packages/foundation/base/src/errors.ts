@@ -19,7 +19,9 @@ export class OperatingError extends Error {
  * could contain a credential.
  */
 export function errorMessageOf(thrown: unknown): string {
+  // oxlint-disable-next-line mechanisms/no-error-text -- V8's errors have no codes
   if (thrown instanceof SyntaxError && thrown.message.endsWith(' is not valid JSON')) {
+    // oxlint-disable-next-line mechanisms/no-error-text -- V8's errors have no codes
     const character = /^Unexpected token ('.')/su.exec(thrown.message)?.[1];
     return character === undefined ? 'invalid JSON' : `invalid character ${character} in JSON`;
   }

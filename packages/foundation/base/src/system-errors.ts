@@ -1,4 +1,5 @@
 /** Appends the likely cause and a remedy to error messages that only report a system error code (errno). */
+/* oxlint-disable mechanisms/no-error-text -- this is the adapter of the operating system's messages */
 
 /**
  * Pairs of a message pattern and its explanation. The first matching pattern is used. A pattern may match both the

@@ -9,6 +9,7 @@ import {
   type Pod,
   type StatefulSet,
   type StatusReport,
+  classifyRejection,
   compileLabelSelector,
   configMaps,
   daemonSets,
@@ -115,7 +116,7 @@ async function tryWebhooks(workloads: readonly Workload[], visit: Visit): Promis
   );
   const findings = results
     .flatMap((one) => (one.status === 'rejected' && one.reason instanceof ApiError ? one.reason : []))
-    .filter(({ code, message }) => code >= 500 && message.includes('failed calling webhook'))
+    .filter(({ code, status }) => code >= 500 && classifyRejection(status) === 'webhook-failed')
     .map(({ message }) => webhookFinding(`ConfigMaps or Deployments can't be created: ${message}`));
   return { findings };
 }
@@ -128,12 +129,13 @@ function webhookFinding(cause: string): Finding {
 export function judgeRejection(error: ApiError, workload: Workload | undefined): StatusReport {
   const { code = 500 } = error.status;
   const message = error.message.replace(/^pods? "[^"]*" is (forbidden|invalid): /i, '');
-  if (code >= 500 && message.includes('webhook'))
+  const type = classifyRejection(error.status);
+  if (code >= 500 && (type === 'webhook-failed' || type === 'webhook-denied'))
     return { findings: [webhookFinding(`pods can't be created: ${message}`)] };
-  if (code >= 500 || [401, 429].includes(code) || message.includes('cannot create resource')) throw error;
+  if (code >= 500 || [401, 429].includes(code) || type === 'unauthorized') throw error;
   if (!workload) return { findings: [], skipped: [`the creation of a plain pod (${message.slice(0, 200)})`] };
   // A full quota is no problem, because a pod that ends makes room for its replacement.
-  if (message.includes('exceeded quota') || code === 409 || isNamespaceTerminating(error)) return { findings: [] };
+  if (type === 'quota-exceeded' || code === 409 || isNamespaceTerminating(error)) return { findings: [] };
   const remedy = 'correct its pod template, or what rejects it, before a pod ends';
   return { findings: [findingAbout(workload, 'pods-rejected', `could not replace its pods: ${message}`, remedy)] };
 }

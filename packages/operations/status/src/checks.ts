@@ -65,9 +65,6 @@ export async function runChecks(
   return mergeReports(await Promise.all(Object.entries(checks).map(run)).finally(() => timer.cancel()));
 }
 
-/** Returns the words by which `mergeReports` recognizes a connection that has failed on its way into a node. */
-export const describeCrossing = (node: string): string => ` on ${node} from `;
-
 /** Joins reports, without duplicates, and without the unreachable ports of a node that is cut off as a whole. */
 export function mergeReports(reports: readonly StatusReport[]): StatusReport {
   const byCause = new Map(
@@ -75,9 +72,8 @@ export function mergeReports(reports: readonly StatusReport[]): StatusReport {
   );
   const all = [...byCause.values()];
   const cutOff = all.filter(({ code }) => code === 'node-down' || code === 'forwarding-blocked');
-  const isSymptom = ({ code, subject, cause }: Finding): boolean =>
-    code === 'port-unreachable' &&
-    cutOff.some((one) => one.subject === subject || cause.includes(describeCrossing(one.subject.replace('node/', ''))));
+  const isSymptom = ({ code, subject, blockedAt }: Finding): boolean =>
+    code === 'port-unreachable' && cutOff.some((one) => one.subject === subject || one.subject === blockedAt);
   return {
     findings: sortFindings(all.filter((one) => !isSymptom(one))),
     checked: [...new Set(reports.flatMap(({ checked = [] }) => checked))],

@@ -21,6 +21,7 @@ import {
   explainDeletion,
   hasJobEnded,
   listFailures,
+  missingRequest,
 } from '@flotilla/api/explanations';
 import { unlessNotFound } from '@flotilla/api-client';
 import { findingAbout } from './checks.ts';
@@ -99,7 +100,7 @@ function isCurrent(
 ): boolean {
   const ageMs = nowMs - Date.parse(lastTransitionTime ?? object.metadata.creationTimestamp ?? '');
   if (type === 'Failed') return ageMs < historyMs || controllerOf(object)?.kind === 'CronJob';
-  if (reason.endsWith('ResourceMetric') && !message.includes('missing request')) return ageMs > graceMs.metrics;
+  if (reason.endsWith('ResourceMetric') && !missingRequest.isIn(message)) return ageMs > graceMs.metrics;
   return status === 'True' || ageMs > graceMs.condition;
 }
 

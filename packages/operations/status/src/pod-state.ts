@@ -1,6 +1,6 @@
 /** Decides whether a pod that is not ready is doing what its spec announces, or is stuck. */
 import { type Container, type ContainerStatus, type Pod, findCondition, podSummary } from '@flotilla/api';
-import { type FindWarning, podWarnings, startingStatus } from '@flotilla/api/explanations';
+import { type FindWarning, podWarnings, probeFailure, startingStatus } from '@flotilla/api/explanations';
 import { hasSettled } from './inventory.ts';
 
 export interface Circumstances {
@@ -46,7 +46,9 @@ function measureRunMs(state: ContainerStatus['state']): number {
 }
 
 function hasFailedLiveness(pod: Pod, findWarning: FindWarning): boolean {
-  return findWarning(pod, /^Unhealthy$/, ({ message = '' }) => /^liveness/i.test(message)) !== undefined;
+  return (
+    findWarning(pod, /^Unhealthy$/, ({ message = '' }) => probeFailure.readKind(message) === 'Liveness') !== undefined
+  );
 }
 
 /** True if a container keeps crashing, and has not yet clearly outlived its last run. Its pod may be ready meanwhile. */

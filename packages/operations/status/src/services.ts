@@ -36,7 +36,7 @@ import {
 } from '@flotilla/api/explanations';
 import { keyOf, unlessNotFound } from '@flotilla/api-client';
 import { createPacer, timeoutSignal } from '@flotilla/base';
-import { counted, describeCrossing, findingAbout, mergeReports } from './checks.ts';
+import { counted, findingAbout, mergeReports } from './checks.ts';
 import { getDocument, withConnection } from './get-document.ts';
 import { type Visit, groupBy, hasSettled, takeFairly } from './inventory.ts';
 import { limitNotes, policyPortNotes } from './mistake-notes.ts';
@@ -364,17 +364,19 @@ export function judgePlan(
       `${where} (${hop.reason})${describePolicies(policies)}`,
       'allow visitors in a NetworkPolicy, and open the port in the firewall',
     );
-  return published
-    ? found(
-        'port-unreachable',
-        `${where} (${hop.reason})`,
-        "fix the other findings first, and see the Service's Events, the firewall and the log of the proxy",
-      )
-    : found(
-        'port-unreachable',
-        `can't be reached at ${hop.target}${describeCrossing(hop.owner)}${hop.from} (${hop.reason}), although it answers locally`,
-        `open that TCP port in the firewall of ${hop.owner}, for visitors and for the other machines`,
-      );
+  if (published)
+    return found(
+      'port-unreachable',
+      `${where} (${hop.reason})`,
+      "fix the other findings first, and see the Service's Events, the firewall and the log of the proxy",
+    );
+  const blocked = findingAbout(
+    object,
+    'port-unreachable',
+    `${where} from ${hop.from} (${hop.reason}), although it answers locally`,
+    `open that TCP port in the firewall of ${hop.owner}, for visitors and for the other machines`,
+  );
+  return { findings: [{ ...blocked, blockedAt: `node/${hop.owner}` }] };
 }
 
 export function describePolicies(policies: readonly NetworkPolicy[]): string {

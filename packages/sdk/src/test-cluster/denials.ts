@@ -1,4 +1,5 @@
 /** Collects the calls of an operator that RBAC has denied, and has not allowed since. */
+import { classifyRejection } from '@flotilla/api';
 import { type ApiClient, isForbidden, type withFaults } from '@flotilla/api-client';
 import { ifFound, namespaces } from './requests.ts';
 
@@ -14,8 +15,7 @@ export function trackDenials(client: ApiClient): Denials {
     record({ verb, ref }, error) {
       const key = [verb, ref.group, ref.resource, ref.subresource, ref.namespace].join();
       if (error === undefined) denials.delete(key);
-      // oxlint-disable-next-line mechanisms/no-error-text -- Kubernetes tells RBAC's denials from admission's only by their text
-      if (!isForbidden(error) || !/ cannot \w+ resource /.test(error.message)) return;
+      if (!isForbidden(error) || classifyRejection(error.status) !== 'unauthorized') return;
       // A denial still counts if its namespace is deleted later.
       const judge = async (earlier: Promise<string | undefined> | undefined): Promise<string | undefined> =>
         (await earlier) ?? (ref.namespace && (await isMissing(client, ref.namespace)) ? undefined : error.message);

@@ -5,7 +5,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { homedir } from 'node:os';
-import type { Pod } from '@flotilla/api';
+import { type Pod, readStartError } from '@flotilla/api';
 import {
   OperatingError,
   blankControlCharacters,
@@ -97,10 +97,11 @@ export async function run(loud: Session, flags: RunFlags, images: Images): Promi
   const { reason, message = '' } = pod.status?.containerStatuses?.[0]?.state?.terminated ?? {};
   if (reason === 'StartError') {
     await discard(session, oneOff);
-    const lacksShell = !flags.detach && message.includes('"/bin/sh"');
+    const { isMissing, isAboutShell } = readStartError(message);
+    const lacksShell = !flags.detach && isAboutShell;
     const advice = lacksShell ? '; with containerd, `run` needs /bin/sh in the image, or --detach' : '';
     session.report(`flotilla: the container could not start: ${blankControlCharacters(message)}${advice}`);
-    return /not found|no such file/i.test(message) ? 127 : 126;
+    return isMissing ? 127 : 126;
   }
   if (flags.detach) {
     session.print(oneOff.name);

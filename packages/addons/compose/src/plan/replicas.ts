@@ -124,7 +124,7 @@ export function findHookFailure({ replicas }: Census): string | undefined {
     .filter((replica) => replica.state !== 'exited' || !retried.has(slotOf(replica)))
     .flatMap(({ pod }) => pod.status?.containerStatuses ?? [])
     .map(({ state, lastState }) => (state?.waiting ? lastState : state)?.terminated?.message)
-    .find((message) => message?.startsWith(failedPostStartHook));
+    .find((message) => failedPostStartHook.isIn(message));
 }
 
 export function lacksHealthcheck({ spec }: Subject, { replicas }: Census): boolean {
@@ -181,7 +181,7 @@ export function describeReplica(pod: Pod, task: Task, nowMs: number): Replica {
     // If the kubelet cannot mount a volume, it puts the reason in the ContainerCreating message and keeps retrying.
     // Report that as a problem but not as a failure, except where Swarm rejects the task.
     const unmounted = waiting?.reason === 'ContainerCreating' ? waiting.message || undefined : undefined;
-    if (unmounted?.includes(missingBindSource)) return replica('starting', unmounted);
+    if (missingBindSource.isIn(unmounted)) return replica('starting', unmounted);
     return { ...replica('starting', unscheduled?.message ?? unmounted), failure: crash };
   }
   const startedMs = Date.parse(running.startedAt ?? '');

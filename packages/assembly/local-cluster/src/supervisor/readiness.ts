@@ -1,5 +1,5 @@
 /** Waits until a local cluster is ready for its users: leaders are elected, nodes are Ready, and a first write has succeeded. */
-import { type ConfigMap, configMaps, leases, nodes } from '@flotilla/api';
+import { type ConfigMap, classifyRejection, configMaps, leases, nodes } from '@flotilla/api';
 import { isNotFound, unlessNotFound } from '@flotilla/api-client';
 import { errorMessageOf, markHandled, poll } from '@flotilla/base';
 import { type AdminClients, type Assembly, type WaitContext, findLastingProblem, waitFor } from '@flotilla/cluster';
@@ -157,6 +157,7 @@ async function firstWrite({ admin, startedAtMs, signal }: ReadinessOptions): Pro
  * the cluster is unhealthy.
  */
 function isRefusedByAdmission(error: unknown): boolean {
-  // oxlint-disable-next-line mechanisms/no-error-text -- in Kubernetes' API, only the message names who denied a write
-  return /webhook "|AdmissionPolicy|quota: /.test(errorMessageOf(error));
+  const type = classifyRejection({ message: errorMessageOf(error) });
+  const byUsers = ['webhook-denied', 'webhook-failed', 'policy-denied', 'quota-exceeded', 'quota-uncountable'] as const;
+  return byUsers.some((one) => one === type);
 }

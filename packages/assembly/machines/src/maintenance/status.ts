@@ -12,7 +12,7 @@ import {
   isReady,
   nodes,
 } from '@flotilla/api';
-import { errorMessageOf, timeoutSignal, unlessAborted, shellWord } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf, timeoutSignal, unlessAborted, shellWord } from '@flotilla/base';
 import { type MachineRecord, type RunningProcess, isPaused, readRunning } from '@flotilla/cluster';
 import { readElections } from '@flotilla/cluster/observe';
 import {
@@ -133,7 +133,7 @@ export async function machineStatus(context: MachineContext, timeoutMs: number):
     const disks = await measureDisks(paths.map((path) => ({ path })));
     return disks.flatMap((disk) => diskFindings(record.nodeName, disk));
   };
-  const [status, ofDisks] = await Promise.all([
+  const [{ status, isDown }, ofDisks] = await Promise.all([
     askCluster(record, context, { isMember: record.role === 'server' && !isReplaced, timeoutMs }),
     runChecks({ "this machine's disks": checkOwnDisks }, { ...context, timeoutMs }),
   ]);
@@ -144,7 +144,7 @@ export async function machineStatus(context: MachineContext, timeoutMs: number):
   const processes = readRunning(state.running)?.processes;
   const findings = [
     ...ownFindings(record, context, { isReplaced, processes }),
-    ...(isReplaced ? [] : await identityFindings(record, status, context)),
+    ...(isReplaced || isDown ? [] : await identityFindings(record, status, context)),
     ...(hasKubeletReported ? [] : ofDisks.findings),
     ...(await addFirewallCommands(status.findings, { nodeName: record.nodeName, nodes: status.nodes })),
   ];
@@ -159,8 +159,7 @@ async function identityFindings(
   context: MachineContext,
 ): Promise<readonly Finding[]> {
   const { nodeName, role } = record;
-  const isDown = status.findings.some(({ code, cause }) => code === 'quorum-lost' || cause.startsWith('no API server'));
-  if (isDown || status.nodes.some(({ name, isReady: isUp }) => name === nodeName && isUp)) return [];
+  if (status.nodes.some(({ name, isReady: isUp }) => name === nodeName && isUp)) return [];
   const signal = AbortSignal.any([context.signal, timeoutSignal(identityTimeoutMs)]);
   // The other checks report a cluster that does not answer.
   const [asked] = await Promise.allSettled([hasIdentity(record, { ...context, signal })]);
@@ -212,11 +211,14 @@ function ownFindings(
   return findings;
 }
 
+const lacksQuorum = ({ findings }: StatusReport): boolean => findings.some(({ code }) => code === 'quorum-lost');
+
+/** `isDown` is true if the store has no quorum or no API server is ready, but not if a server rejects this machine. */
 async function askCluster(
   record: MachineRecord,
   context: MachineContext,
   { isMember, timeoutMs }: { readonly isMember: boolean; readonly timeoutMs: number },
-): Promise<ClusterStatus> {
+): Promise<{ readonly status: ClusterStatus; readonly isDown: boolean }> {
   const { clock, signal } = context;
   const observed = isMember ? askMembers(record, context) : undefined;
   const [asked] = await Promise.allSettled([observed]);
@@ -225,7 +227,7 @@ async function askCluster(
     asked.status === 'rejected' ? silentStoreFindings(record, context, asked.reason) : memberFindings(members);
   const withoutApi = { ...nothingRead, findings, members };
   // Without a quorum no API server can be ready, so there is no point in looking for one.
-  if (withoutApi.findings.some(({ code }) => code === 'quorum-lost')) return withoutApi;
+  if (lacksQuorum(withoutApi)) return { status: withoutApi, isDown: true };
   const search = new AbortController();
   const timer = clock.after(timeoutMs, () => search.abort());
   try {
@@ -238,11 +240,13 @@ async function askCluster(
       ]);
       return { ...status, ...mergeReports([status, ofRepository]) };
     });
-    return await unlessAborted(asking, search.signal);
+    const status = await unlessAborted(asking, search.signal);
+    return { status, isDown: lacksQuorum(status) };
   } catch (error) {
     signal.throwIfAborted();
     const cause = search.signal.aborted ? `no API server is ready within ${timeoutMs / 1000} s` : errorMessageOf(error);
-    return { ...withoutApi, findings: [...withoutApi.findings, apiUnavailable(cause)] };
+    const isDown = search.signal.aborted || errorCodeOf(error) === 'CLUSTER_UNREACHABLE';
+    return { status: { ...withoutApi, findings: [...withoutApi.findings, apiUnavailable(cause)] }, isDown };
   } finally {
     timer.cancel();
   }

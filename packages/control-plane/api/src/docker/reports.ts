@@ -1,4 +1,5 @@
 /** Defines how the kubelet answers a pod's `DockerOptions` in the pod's status. */
+/* oxlint-disable mechanisms/no-error-text -- a container's status has only a message for these facts, and this is its adapter */
 import type { Pod } from '../object.ts';
 
 const missingVolumesReason = 'ImageVolumesMissing';
@@ -41,8 +42,23 @@ export const pausedCondition = 'ContainerPaused';
 export const isPaused = ({ status }: Pod): boolean =>
   status?.conditions?.some((one) => one.type === pausedCondition && one.status === 'True') === true;
 
-/** Part of a container's waiting message if the source of a mount with `mustExist` is missing. The words are Docker's. */
-export const missingBindSource = 'bind source path does not exist';
+const missingBindSourceText = 'bind source path does not exist';
 
-/** Part of the termination message of a container with Docker options that was stopped because its postStart hook failed. */
-export const failedPostStartHook = 'the post_start hook failed';
+/** Part of a container's waiting message if the source of a mount with `mustExist` is missing. The words are Docker's. */
+export const missingBindSource = {
+  describe: (path: string): string => `${missingBindSourceText}: ${path}`,
+  isIn: (message = ''): boolean => message.includes(missingBindSourceText),
+};
+
+const failedHookPrefix = 'the post_start hook failed';
+
+/** The termination message of a container with Docker options that was stopped because its postStart hook failed. */
+export const failedPostStartHook = {
+  describe: (output: string): string => `${failedHookPrefix}: ${output}`,
+  isIn: (message = ''): boolean => message.startsWith(failedHookPrefix),
+};
+
+/** Reads the runtime's message for a container with the reason `StartError`. */
+export function readStartError(message: string): { readonly isMissing: boolean; readonly isAboutShell: boolean } {
+  return { isMissing: /not found|no such file/i.test(message), isAboutShell: message.includes('"/bin/sh"') };
+}

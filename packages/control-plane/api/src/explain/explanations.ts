@@ -16,6 +16,8 @@ export {
   resolveBackend,
   selectPods,
 } from './backends.ts';
+export { classifyRejection, listMissingObjects } from './rejections.ts';
+export { missingRequest, probeFailure } from './status-messages.ts';
 export { countReplicas, judgeRollout } from '../rollouts.ts';
 
 export type Condition = Readonly<

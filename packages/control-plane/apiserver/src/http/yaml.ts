@@ -29,8 +29,8 @@ function isJsonObject(text: string): boolean {
  * The message leaves out the name of an unknown alias or tag, which could be a password that begins with `*` or `!`. The
  * body may be a Secret, and the message goes into the audit log.
  */
-function fail(reason: string, { line, column }: YamlPosition): Error {
-  if (reason.endsWith('already set in map')) return badRequest(`error decoding YAML: line ${line}: ${reason}`);
+function fail(reason: string, { line, column }: YamlPosition, code?: 'REPEATED_KEY'): Error {
+  if (code === 'REPEATED_KEY') return badRequest(`error decoding YAML: line ${line}: ${reason}`);
   const fault = reason.replace(/ (?:".*"|!<.*>)|: .*/su, '');
   return badRequest(`error decoding YAML: line ${line}, column ${column}: ${fault}`);
 }

@@ -2,6 +2,7 @@
  * Tests ValidatingAdmissionPolicies and MutatingAdmissionPolicies, and the API version in which policies and webhooks
  * receive custom resources.
  */
+import { classifyRejection } from '@flotilla/api';
 import t from 'tap';
 import { startCluster } from '../support/cluster.ts';
 import { startConverter } from '../support/converter.ts';
@@ -70,6 +71,7 @@ t.test(
       outcome(await create('few', 'refused', many)),
       `403 configmaps "refused" is forbidden: ValidatingAdmissionPolicy 'few' with binding 'strict' denied request: at most 3`,
     );
+    t.equal(classifyRejection((await create('few', 'refused', many)).json as never), 'policy-denied');
     t.same(outcome(await create('few', 'good', { secret: 'x' })), { secret: 'x' });
   },
 );
@@ -144,6 +146,8 @@ t.test('a MutatingAdmissionPolicy changes an object with ApplyConfiguration and 
   const { json: object } = await create('add', 'added', { own: 'x' });
   t.same(object.data, { own: 'x', label: 'policy' });
   t.same(object.metadata.labels, { test: 'add', by: 'policy' });
+  const withoutData = await client.create(configMaps, configMap('empty', {}, { test: 'add' }));
+  t.equal(classifyRejection(withoutData.json as never), 'policy-denied', 'a failed mutation is a denial by a policy');
 });
 
 t.test(

@@ -2,6 +2,7 @@
  * Tests the ServiceIsolation admission plugin, which controls the external IPs and node ports that Services may use in
  * a multi-machine cluster.
  */
+import { classifyRejection } from '@flotilla/api';
 import t from 'tap';
 import { type Response, startCluster } from '../support/cluster.ts';
 import { service } from '../support/objects.ts';
@@ -134,6 +135,7 @@ t.test(
       outcome(edited),
       /^403 .*port 80\/TCP of 192.0.2.50 is already a port of an external IP of Service first\/s0/,
     );
+    t.equal(classifyRejection({ details: edited.json.details } as never), 'port-taken', 'the cause suffices');
 
     const accepted = [
       ['second', external('192.0.2.50', 80, 'UDP')],

@@ -107,6 +107,7 @@ export function computeProgressCondition(
  * name the newest ReplicaSet. A `DeploymentResumed` condition is always treated as current.
  */
 function isOfAnother({ reason, message }: DeploymentCondition, { metadata }: ReplicaSet): boolean {
+  // oxlint-disable-next-line mechanisms/no-error-text -- in Kubernetes' API, only this file's message names the ReplicaSet
   return reason !== 'DeploymentResumed' && message?.includes(`"${metadata.name}"`) !== true;
 }
 

@@ -7,6 +7,7 @@ import {
   canonicalQuantity,
   isFinished,
   isReady,
+  missingRequest,
   quantityMillis,
 } from '@flotilla/api';
 import { isUnreachable } from '@flotilla/api-client';
@@ -240,7 +241,7 @@ function requestOf(
   const requestIn = (one: Container): number => {
     const millis = millisOf(one.resources?.requests);
     if (millis === undefined)
-      throw new Error(`missing request for ${name} in container ${one.name} of Pod ${metadata.name}`);
+      throw new Error(missingRequest.describe({ resource: name, container: one.name, pod: metadata.name }));
     return millis;
   };
   if (container !== undefined) {

@@ -22,6 +22,7 @@ import {
   isTerminating,
   pods,
   statefulSets,
+  classifyRejection,
 } from '@flotilla/api';
 import {
   type ResourceClient,
@@ -179,19 +180,14 @@ export function createPodWriter(
 }
 
 /**
- * Matches the rejection messages of the mutating admission plugins, which run before the API server generates a name
- * from `generateName`.
- */
-const earlyRefusal =
-  /is forbidden: (error looking up service account|no PriorityClass with name|the \w+ value of (priority|PreemptionPolicy)|pod rejected: )/;
-
-/**
  * Replaces the pod's name with its `generateName` prefix in errors from mutating admission, so that the message is the
  * same as in Kubernetes. In Kubernetes, the API server generates the name only after mutating admission.
  */
 function withoutRandomName(error: unknown, { metadata: { name, generateName = name } }: Pod): unknown {
   const message = errorMessageOf(error);
-  return earlyRefusal.test(message) ? new Error(message.replace(name, generateName), { cause: error }) : error;
+  return classifyRejection({ message }) === 'pod-incomplete'
+    ? new Error(message.replace(name, generateName), { cause: error })
+    : error;
 }
 
 function uidOf({ metadata }: KubeObject): string {

@@ -1,4 +1,5 @@
 /** Creates objects from manifests in order, like `kubectl create -f`, after validating all of them with a dry run. */
+import { classifyRejection, listMissingObjects } from '@flotilla/api/explanations';
 import type { Health } from '../objects/health.ts';
 import { type Reference, referenceTo } from '../objects/kinds.ts';
 import type { Manifest } from '../objects/manifests.ts';
@@ -17,6 +18,8 @@ export interface Outcome {
   /** The namespace in which the object is created. Undefined if its kind is cluster-scoped or is not served. */
   readonly namespace?: string | undefined;
   readonly created?: Reference;
+  /** Set if the object was rejected because the server does not serve its kind. */
+  readonly lacksKind?: true;
 }
 
 interface Target {
@@ -88,7 +91,7 @@ export async function createManifests(manifests: readonly Manifest[], target: Ta
 async function createWhenServed({ manifest, state }: Outcome, target: Target): Promise<Outcome> {
   for (let attempt = 1; ; attempt++) {
     const outcome = await submit(manifest, { ...target, dryRun: false });
-    if (state !== 'deferred' || !lacksKind(outcome) || attempt === maxDefinitionAttempts) return outcome;
+    if (state !== 'deferred' || !outcome.lacksKind || attempt === maxDefinitionAttempts) return outcome;
     await new Promise((resolve) => setTimeout(resolve, definitionPauseMs));
   }
 }
@@ -102,7 +105,7 @@ async function submit(manifest: Manifest, options: Target & { readonly dryRun: b
     // Ask the API server for the resource, because the dashboard's cached discovery has only one version of each kind
     // and can be several seconds old.
     const resource = (await listResources(root, signal)).find((one) => one.kind === kind && !one.name.includes('/'));
-    if (!resource) return { manifest, state: 'rejected', message: describeUnknownKind(manifest) };
+    if (!resource) return { manifest, state: 'rejected', message: describeUnknownKind(manifest), lacksKind: true };
     namespace = resource.namespaced ? (manifest.namespace ?? options.namespace) : undefined;
     const path = `${root}${namespace ? `/namespaces/${encodeURIComponent(namespace)}` : ''}/${resource.name}`;
     const { result, warnings } = await sendYaml('POST', path, { yaml, dryRun });
@@ -110,9 +113,7 @@ async function submit(manifest: Manifest, options: Target & { readonly dryRun: b
     return dryRun ? { ...accepted, state: 'valid' } : { ...accepted, state: 'created', created: referenceTo(result) };
   } catch (error) {
     const message = describeRequestError(error);
-    // Match the whole message, because a conflict with a terminating object also has the code 409 but its message
-    // starts with "object is being deleted".
-    if (error instanceof Rejection && error.code === 409 && /^\S+ "[^"]*" already exists$/.test(message))
+    if (error instanceof Rejection && error.code === 409 && classifyRejection({ message }) === 'exists')
       return { manifest, namespace, state: 'exists', message: 'It is left as it is.' };
     const isUncertain = !dryRun && manifest.generatesName && !(error instanceof Rejection && error.code < 500);
     const caution = isUncertain
@@ -134,8 +135,6 @@ async function listResources(root: string, signal: AbortSignal): Promise<NonNull
 const describeUnknownKind = ({ kind, apiVersion }: Manifest): string =>
   `The server does not have the kind ${kind} in ${apiVersion}.`;
 
-const lacksKind = ({ manifest, message }: Outcome): boolean => message === describeUnknownKind(manifest);
-
 const isRejected = ({ state }: Outcome): boolean => state === 'rejected';
 
 /**
@@ -145,9 +144,9 @@ const isRejected = ({ state }: Outcome): boolean => state === 'rejected';
 function isNeededBy({ manifest: earlier, state }: Outcome, later: Outcome): boolean {
   if (!isRejected(later) || (state !== 'valid' && state !== 'deferred')) return false;
   const { manifest, message = '' } = later;
-  if (lacksKind(later)) return earlier.defines === `${manifest.apiVersion.split('/')[0]}/${manifest.kind}`;
-  const namesIt = message.toLowerCase().includes(earlier.kind.toLowerCase());
-  return namesIt && [`"${earlier.name}" not found`, ` ${earlier.name} was found`].some((end) => message.includes(end));
+  if (later.lacksKind) return earlier.defines === `${manifest.apiVersion.split('/')[0]}/${manifest.kind}`;
+  const kind = earlier.kind.toLowerCase();
+  return listMissingObjects({ message }).some(({ type, name }) => name === earlier.name && type.startsWith(kind));
 }
 
 const looks: Readonly<Record<Outcome['state'], Health>> = {

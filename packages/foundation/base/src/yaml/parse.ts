@@ -17,7 +17,7 @@ export interface YamlPosition {
 
 export interface YamlOptions {
   /** Creates the error for invalid text. Default: an Error such as "line 3: bad indentation". */
-  readonly fail?: (reason: string, at: YamlPosition) => Error;
+  readonly fail?: (reason: string, at: YamlPosition, code?: 'REPEATED_KEY') => Error;
   /** Default: `kubernetesScalars`. */
   readonly scalars?: ScalarRules;
   /** Whether the last value of a repeated key wins, as in kubectl. Default: such a key is an error. */
@@ -43,13 +43,14 @@ export interface YamlDocument {
   lineOf(container: object, key: string | number): number | undefined;
 }
 
+const repeatedKeyReason = 'duplicated mapping key';
 const tooLarge = 'the document is too large after its aliases are expanded';
 
 /** Files that were joined with `cat` have a byte order mark at the start of each part. This one starts no document. */
 const strayByteOrderMark =
   /\uFEFF(?<=\n\uFEFF)(?<!(?:^|(?:^|\n)\uFEFF?---.*\r?\n)(?:[ \t]*(?:#.*)?\r?\n)*\uFEFF)(?!(?:[ \t]*(?:#.*)?\r?\n)*(?:---|[{%]|$))/;
 
-const failAtLine = (reason: string, { line }: YamlPosition): Error => new Error(`line ${line}: ${reason}`);
+const failAtLine: NonNullable<YamlOptions['fail']> = (reason, { line }) => new Error(`line ${line}: ${reason}`);
 
 /** Parses a stream of YAML documents, or JSON objects in a row. */
 export function parseYamlStream(text: string, options: YamlOptions = {}): readonly YamlDocument[] {
@@ -84,10 +85,9 @@ export function parseYamlStream(text: string, options: YamlOptions = {}): readon
     if (!(error instanceof YAMLException)) throw error;
     // The parser adds a line break, so it would place an error at the end of the text on a line that does not exist.
     const lastLine = text.trimEnd().split('\n').length;
-    throw fail(describeError(error) + describeFalseSpace(text), {
-      line: Math.min(firstLine + error.mark.line, lastLine),
-      column: error.mark.column + 1,
-    });
+    const at = { line: Math.min(firstLine + error.mark.line, lastLine), column: error.mark.column + 1 };
+    const code = error.reason === repeatedKeyReason ? 'REPEATED_KEY' : undefined;
+    throw fail(describeError(error) + describeFalseSpace(text), at, code);
   }
   return documents;
 }
@@ -142,7 +142,7 @@ function decodeBinary(base64: string): string {
 function describeError({ reason, mark }: YAMLException): string {
   if (reason.startsWith('cannot merge')) return '<< takes a mapping or a list of mappings';
   if (reason === 'expected valid JSON character') return 'a quoted string has a control character: write it as \\xNN';
-  if (reason !== 'duplicated mapping key') return reason;
+  if (reason !== repeatedKeyReason) return reason;
   const [, key] = /^["']?([\w./-]+)["']? *:/.exec(mark.buffer.slice(mark.position)) ?? [];
   return key === undefined ? reason : `key "${key}" already set in map`;
 }

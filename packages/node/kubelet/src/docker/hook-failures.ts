@@ -18,7 +18,7 @@ export function createHookFailures(): HookFailures {
   let latest: { readonly id: string; readonly message: string } | undefined;
   return {
     record(id, output) {
-      latest = { id, message: `${failedPostStartHook}: ${output.slice(-outputMaxLength)}` };
+      latest = { id, message: failedPostStartHook.describe(output.slice(-outputMaxLength)) };
     },
     explain: ({ metadata }, view) =>
       latest?.id === view.id && metadata.annotations?.[dockerAnnotation] ? { ...view, message: latest.message } : view,

@@ -49,5 +49,5 @@ export function checkBindSource(pod: Pod, { name, hostPath }: Volume): void {
     (one) => one.name === name && mounts[one.mountPath]?.mustExist,
   );
   if (mustExist && !statSync(hostPath.path, { throwIfNoEntry: false }))
-    throw new OperatingError('MOUNT_FAILED', `${missingBindSource}: ${hostPath.path}`);
+    throw new OperatingError('MOUNT_FAILED', missingBindSource.describe(hostPath.path));
 }

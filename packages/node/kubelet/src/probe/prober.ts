@@ -6,7 +6,7 @@
  * succeeded runs more often than its period for the first 30 seconds, so that a server that starts in half a second
  * does not stay unready for ten. A probe with a `successThreshold` above 1 always keeps its period.
  */
-import { type Container, type Pod, type Probe, findCondition } from '@flotilla/api';
+import { type Container, type Pod, type Probe, findCondition, probeFailure } from '@flotilla/api';
 import { type Clock, type NextRound, repeat, sleep } from '@flotilla/base';
 import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
 import type { TargetChecks } from '../pod/chosen-targets.ts';
@@ -140,8 +140,7 @@ export function createProber({ changed, failed, warned, ...options }: ProberOpti
       // Report a failure at most once per period, even though a new container's readiness probe runs more often.
       if (!result.success && clock.monotonicMs() - toldAtMs >= periodMs) {
         toldAtMs = clock.monotonicMs();
-        const outcome = isIgnored ? 'errored and resulted in unknown state' : 'failed';
-        failed(container, `${kind} probe ${outcome}: ${result.message}`);
+        failed(container, probeFailure.describe(kind, { isIgnored, output: result.message }));
       }
       if (isIgnored) return undefined;
       addCount(counts, { container: container.name, kind, result: result.success ? 'successful' : 'failed' });

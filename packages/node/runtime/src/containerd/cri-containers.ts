@@ -2,6 +2,7 @@
  * Implements the `RuntimeService` interface of `cri.ts`, including its error codes and container events, by calling
  * containerd's CRI RuntimeService.
  */
+/* oxlint-disable mechanisms/no-error-text -- containerd gives these failures no codes of their own */
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OperatingError, type Clock, type Logger, endAfter, unlessAborted } from '@flotilla/base';

@@ -1,4 +1,5 @@
 /** Implements the `ImageService` interface by calling containerd's CRI ImageService. */
+/* oxlint-disable mechanisms/no-error-text -- containerd gives these failures no codes of their own */
 import {
   OperatingError,
   errorCodeOf,

@@ -6,6 +6,7 @@
  * - If a container exits just as it is killed, containerd may close its connection to the shim in the middle of the
  *   kill. The container is gone by then, so a second call succeeds.
  */
+/* oxlint-disable mechanisms/no-error-text -- containerd gives these failures no codes of their own */
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorMessageOf } from '@flotilla/base';

@@ -3,9 +3,11 @@
  * `restoringLabel` until it has them, so that repeating an interrupted restore completes exactly these objects.
  */
 import {
+  ApiError,
   type KubeObject,
   type OwnerReference,
   awaitingDataAnnotation,
+  classifyRejection,
   deepEqual,
   isBeingRestored,
   isTerminating,
@@ -145,14 +147,15 @@ async function createManifest(context: ObjectContext, manifest: AnyObject): Prom
   try {
     await requireResource(context, manifest).create(manifest, { signal: context.signal });
   } catch (error) {
-    const message = errorMessageOf(error);
-    if (!isKind(manifest, 'Service') || !/already allocated|choose another port/.test(message)) throw error;
-    const isAddress = message.includes('spec.clusterIP');
+    if (!isKind(manifest, 'Service') || !(error instanceof ApiError)) throw error;
+    const type = classifyRejection(error.status);
+    const isAddress = type === 'cluster-ip-taken';
+    if (!isAddress && type !== 'port-taken') throw error;
     const relaxed = isAddress ? withoutClusterIps(manifest) : withoutNodePorts(manifest);
     if (deepEqual(relaxed, manifest)) throw error;
     await createManifest(context, relaxed);
     context.report(
-      `Warning: ${describeObject(manifest)} gets ${isAddress ? 'a new cluster IP' : 'new node ports'}: ${message}`,
+      `Warning: ${describeObject(manifest)} gets ${isAddress ? 'a new cluster IP' : 'new node ports'}: ${error.message}`,
     );
   }
 }

@@ -213,10 +213,12 @@ export class Host {
     const disk = { process, volume: this.directory.volume, drive: this.drive, marks, chance };
     const print = (message: string, { reason, remedy }: LogFields = {}): void => {
       const line = [message, reason, remedy].filter((part) => typeof part === 'string').join(': ');
+      /* oxlint-disable mechanisms/no-error-text -- counts log records, which have no codes */
       if (message === 'became leader') marks.hit('leader elected');
       if (message.startsWith('migrated')) marks.hit('directory migrated');
       if (message.includes('to be upgraded')) marks.hit('migration waited for peers');
       if (message.includes('different history')) marks.hit('different histories refused each other');
+      /* oxlint-enable mechanisms/no-error-text */
       trace.note(this.name, `log: ${line}`);
       printed.add(line);
     };

@@ -144,8 +144,10 @@ function startTransport(
 function loggerOf({ process }: MemberRun, { name, runContext: { marks, trace } }: MachineContext): Logger {
   const line = (message: string, fields?: LogFields): void => {
     if (!process.isAlive) return;
+    /* oxlint-disable mechanisms/no-error-text -- counts log records, which have no codes */
     if (message.startsWith('truncated the unsynced tail')) marks.hit('log tail cut at a start');
     if (message === 'installed a snapshot') marks.hit('snapshot installed');
+    /* oxlint-enable mechanisms/no-error-text */
     const reason = fields?.['reason'] ?? (fields?.['err'] === undefined ? undefined : errorMessageOf(fields['err']));
     trace.note(name, `log: ${message}${typeof reason === 'string' ? ` (${reason})` : ''}`);
   };

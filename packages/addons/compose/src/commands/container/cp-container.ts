@@ -128,6 +128,7 @@ export function openContainerFiles(session: Session, pod: Pod, { hasOnlyMounts =
     });
     // This is only a warning: GNU tar exits with 1 if a file changed while it was being read, but the archive is still
     // complete.
+    // oxlint-disable-next-line mechanisms/no-error-text -- tar's exit code 1 has several meanings
     if (code === 1 && /^(tar: .*: file changed as we read it\n)+$/.test(message))
       return session.report(`warning: ${message.trim()}`);
     if (code === 127) throw copyFailure(`cp needs sh and tar in the image of ${pod.metadata.name}`);

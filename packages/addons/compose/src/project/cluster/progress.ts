@@ -68,7 +68,7 @@ export function assessServiceProgress(state: ProjectState, name: string, goal: G
   if (hasSurplusReplicas(service, written)) return { outcome: 'pending', text: 'Scaling down' };
   switch (phase) {
     case 'Failed':
-      if (message?.startsWith(failedPostStartHook)) return { outcome: 'failed', text: described, isBlocked: true };
+      if (failedPostStartHook.isIn(message)) return { outcome: 'failed', text: described, isBlocked: true };
       return { outcome: hasStarted && until === 'started' ? 'done' : 'failed', text: described };
     case 'Completed':
       return { outcome: until === 'started' || mayExit ? 'done' : 'failed', text: 'Exited' };
@@ -196,7 +196,7 @@ function startingProgress(service: ServiceState, until: Goal['until']): Progress
   const containers = containersOf(service);
   const stuck = containers
     .map(({ state }) => state?.waiting)
-    .find((one) => hopelessReasons.test(one?.reason ?? '') || one?.message?.includes(missingBindSource));
+    .find((one) => hopelessReasons.test(one?.reason ?? '') || missingBindSource.isIn(one?.message));
   if (stuck) return { outcome: 'failed', text: `Failed: ${stuck.message ?? stuck.reason}` };
   const unstartable = containers
     .map(({ state, lastState }) => (state?.running ? undefined : (state?.terminated ?? lastState?.terminated)))

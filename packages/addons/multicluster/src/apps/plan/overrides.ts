@@ -7,6 +7,7 @@ import {
   applyJsonPatch,
   applyMergePatch,
   deepEqual,
+  isReason,
   matchesLabels,
   parseJson,
   compileLabelSelector,
@@ -77,16 +78,20 @@ const reasonOf = (error: unknown): string =>
 function applyOperations(target: unknown, patch: unknown, onSkipped: OnSkipped): unknown {
   if (!Array.isArray(patch) || patch.length > lenientOperationsMax) return applyJsonPatch(target, patch);
   const kept: unknown[] = [];
+  const skipped: string[] = [];
   for (const operation of patch as readonly unknown[]) {
     try {
       if (isRecord(operation) && operation['op'] === 'remove') applyJsonPatch(target, [...kept, operation]);
       kept.push(operation);
     } catch (error) {
-      if (!reasonOf(error).includes('remove operation does not apply')) throw error;
-      onSkipped(reasonOf(error));
+      if (!isReason(error, 'Invalid')) throw error;
+      skipped.push(reasonOf(error));
     }
   }
-  return applyJsonPatch(target, kept);
+  // If an earlier operation has caused one of these failures, it fails again here.
+  const patched = applyJsonPatch(target, kept);
+  for (const reason of skipped) onSkipped(reason);
+  return patched;
 }
 
 function applyOverride({ object, values }: Overridden, override: Override, onSkipped: OnSkipped): Overridden {

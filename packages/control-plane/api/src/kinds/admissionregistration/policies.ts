@@ -120,6 +120,7 @@ function validationErrors(validation: Validation, path: string, { scope, texts }
       ? [invalidField(`${path}.messageExpression`, messageExpression, 'must be non-empty if specified')]
       : []),
     ...(isBlank(message) ? [invalidField(`${path}.message`, message, 'must be non-empty if specified')] : []),
+    // oxlint-disable-next-line mechanisms/no-error-text -- this validates a user's field
     ...(/[\n\r]/u.test(message.trim())
       ? [invalidField(`${path}.message`, message, 'must not contain line breaks')]
       : []),

@@ -22,6 +22,8 @@ import {
   publicAddressesOf,
   requestedExternalIps,
   services,
+  forbidden,
+  portInUseCause,
 } from '@flotilla/api';
 import { ipNumber, parseIpRange, shortIpv6 } from '@flotilla/base';
 import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, admissionRejection } from '../plugin.ts';
@@ -45,8 +47,8 @@ export const serviceIsolation: AdmissionPlugin = {
     if (attributes.resource.resource !== 'services' || !service || !writesSpec(attributes)) return undefined;
     if (!hasNodePorts(service.spec) && requestedExternalIps(service).length === 0) return undefined;
     const conflict = findConflict(service, attributes.current as Service | undefined, await readCluster(cluster));
-    if (conflict !== undefined) throw admissionRejection(attributes, conflict);
-    return undefined;
+    if (conflict === undefined) return undefined;
+    throw forbidden(attributes.resource, attributes.name, conflict, [{ reason: portInUseCause, message: conflict }]);
   },
 };
 

@@ -14,6 +14,7 @@ const text = /no space left on device|dis[ck] quota exceeded|not enough space on
 
 /** True if LevelDB's error message says that the disk is full. */
 export function isDiskFullMessage(message: string): boolean {
+  // oxlint-disable-next-line mechanisms/no-error-text -- LevelDB has one code for all I/O errors
   return text.test(message);
 }
 
