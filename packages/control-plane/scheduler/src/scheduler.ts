@@ -51,7 +51,7 @@ const cyclesPerSlice = 32;
  * The time after which the loop yields to the event loop even if it ran fewer than `cyclesPerSlice` cycles. Preemption
  * can be slow, and the leader election lease must still be renewed.
  */
-const turnMaxMs = 10;
+const sliceMaxMs = 10;
 /**
  * The number of pending binding writes at which scheduling pauses. That many writes are enough to keep the API server
  * busy, and more would only delay the binding of a high-priority pod that arrives later.
@@ -176,7 +176,7 @@ class Term {
   #scheduleSome(): boolean {
     const { clock } = this.#options;
     if (this.#writes >= writesMax) return false;
-    const endMs = clock.monotonicMs() + turnMaxMs;
+    const endMs = clock.monotonicMs() + sliceMaxMs;
     for (let cycles = 0; cycles < cyclesPerSlice && clock.monotonicMs() < endMs; cycles++) {
       const queued = this.#queue.pop();
       if (!queued) return false;

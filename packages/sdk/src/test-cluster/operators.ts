@@ -152,9 +152,9 @@ function startReplica<T extends KubeObject>(operator: ControllerDefinition<T>, {
 async function startProxy(): Promise<WebhookProxy> {
   const backends = new Set<number>();
   const sockets = new Set<Socket>();
-  let turn = 0;
+  let connections = 0;
   const server = createServer((socket) => {
-    const port = [...backends][turn++ % backends.size];
+    const port = [...backends][connections++ % backends.size];
     if (port === undefined) return void socket.destroy();
     sockets.add(socket.once('close', () => sockets.delete(socket)));
     joinSockets(socket, connect(port, '127.0.0.1'));

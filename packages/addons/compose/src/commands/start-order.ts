@@ -32,7 +32,7 @@ export async function startInOrder(session: Session, project: Project, starts: S
   const { followed, signal, until, start } = starts;
   const goals = new Map<string, Goal>();
   const visits = new Map<string, Promise<void>>();
-  const listTurnsBefore = (name: string, within: Project): readonly Promise<void>[] =>
+  const listVisitsBefore = (name: string, within: Project): readonly Promise<void>[] =>
     Object.keys(requireService(within, name).depends_on ?? {}).flatMap((other) => visits.get(other) ?? []);
 
   async function awaitConditions(name: string): Promise<void> {
@@ -52,8 +52,8 @@ export async function startInOrder(session: Session, project: Project, starts: S
       .finally(hide);
   }
   async function visitInOrder(name: string): Promise<void> {
-    await Promise.allSettled(listTurnsBefore(name, session.project));
-    await Promise.all(listTurnsBefore(name, project));
+    await Promise.allSettled(listVisitsBefore(name, session.project));
+    await Promise.all(listVisitsBefore(name, project));
     await awaitConditions(name);
     const service = followed.current().get(name);
     if (!service) return;

@@ -47,17 +47,17 @@ export const leaderWatch: Component<LeaderWatchOptions> = {
 async function followLeaders(watching: Watching, group: TaskGroup): Promise<void> {
   const { admin, nodeName, clock, logger } = watching;
   const { signal } = group;
-  const watches = new Map<string, { readonly turn: number; readonly end: AbortController }>();
+  const watches = new Map<string, { readonly parity: number; readonly end: AbortController }>();
   const reconcile = async (): Promise<void> => {
     const wanted = serversToWatch(await readCandidates(admin.etcd, signal), nodeName);
-    for (const [name, { turn, end }] of watches) if (wanted.get(name) !== turn && watches.delete(name)) end.abort();
+    for (const [name, { parity, end }] of watches) if (wanted.get(name) !== parity && watches.delete(name)) end.abort();
     if (wanted.size === watches.size) return;
     for (const member of await admin.etcd.cluster.memberList({ signal })) {
-      const turn = wanted.get(member.name);
-      if (turn === undefined || watches.has(member.name) || signal.aborted) continue;
+      const parity = wanted.get(member.name);
+      if (parity === undefined || watches.has(member.name) || signal.aborted) continue;
       const end = new AbortController();
-      watches.set(member.name, { turn, end });
-      group.run(`watch of ${member.name}`, () => watchServer(member, { ...watching, turn }, end.signal));
+      watches.set(member.name, { parity, end });
+      group.run(`watch of ${member.name}`, () => watchServer(member, { ...watching, parity }, end.signal));
     }
   };
   const follow = async (): Promise<void> => {
@@ -70,10 +70,10 @@ async function followLeaders(watching: Watching, group: TaskGroup): Promise<void
 
 function watchServer(
   { name, clientUrls }: Member,
-  watching: Watching & { readonly turn: number },
+  watching: Watching & { readonly parity: number },
   signal: AbortSignal,
 ): Promise<void> {
-  const { admin, tls, ports, silenceMs, turn, clock, logger } = watching;
+  const { admin, tls, ports, silenceMs, parity, clock, logger } = watching;
   const round = async (): Promise<void> => {
     const { hostname: host } = new URL(clientUrls[0] ?? '');
     const member = openStoreClient({ endpoints: clientUrls, tls });
@@ -84,7 +84,7 @@ function watchServer(
       confirmQuorum: async () => (candidates = await readCandidates(admin.etcd, signal)),
       onHeard: () => logger.info('watching a leading server', { server: name }),
       silenceMs,
-      turn,
+      parity,
       clock,
       signal,
     }).finally(() => member.close());

@@ -23,8 +23,8 @@ export interface SilenceOptions {
   readonly onHeard: () => void;
   /** How long a server that has been responding quickly may be silent. */
   readonly silenceMs: number;
-  /** Two watchers take turns: 0 pings in the even seconds of the wall clock, and 1 in the odd ones. */
-  readonly turn: number;
+  /** Two watchers alternate: 0 pings in the even seconds of the wall clock, and 1 in the odd ones. */
+  readonly parity: number;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
@@ -62,7 +62,7 @@ interface Suspicion {
  */
 export function untilSilent(options: SilenceOptions): Promise<void> {
   const { clock, signal } = options;
-  const shiftedClock = { ...clock, wallMs: () => clock.wallMs() + (options.turn * pingPeriodMs) / 2 };
+  const shiftedClock = { ...clock, wallMs: () => clock.wallMs() + (options.parity * pingPeriodMs) / 2 };
   const delaysMs: number[] = [];
   const send = (): Ping => {
     const sentMs = clock.monotonicMs();

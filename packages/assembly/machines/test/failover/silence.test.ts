@@ -19,7 +19,7 @@ const healthy: Delays = { member: 5, kernel: 0, process: 5, quorum: 0 };
 const dead: Delays = { member: never, kernel: never, process: never, quorum: 0 };
 const frozen: Delays = { ...dead, kernel: 0 };
 
-function watch(first: Delays, { turn = 0, isStalled = (): boolean => false } = {}) {
+function watch(first: Delays, { parity = 0, isStalled = (): boolean => false } = {}) {
   const manual = createManualClock();
   const clock: Clock = { ...manual, after: (ms, callback) => manual.after(isStalled() ? ms + 900 : ms, callback) };
   const stop = new AbortController();
@@ -43,7 +43,7 @@ function watch(first: Delays, { turn = 0, isStalled = (): boolean => false } = {
     confirmQuorum: () => sleep(manual, delays.quorum),
     onHeard: () => seen.heard++,
     silenceMs: 1_200,
-    turn,
+    parity,
     clock,
     signal: stop.signal,
   }).then(() => (seen.silentAtMs = manual.monotonicMs()));
@@ -123,7 +123,7 @@ t.test('a single pause gives a server no extra time, and slow responses are forg
 });
 
 t.test('the second watcher pings a second before and after the first', async (t) => {
-  const { run } = watch(healthy, { turn: 1 });
+  const { run } = watch(healthy, { parity: 1 });
   await run(healthy, 7_900);
   t.equal(await run(dead, 10_000), 1_000 + 1_200);
 });

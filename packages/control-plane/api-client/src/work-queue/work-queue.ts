@@ -84,11 +84,11 @@ export function createWorkQueue(options: WorkQueueOptions = {}): WorkQueue {
   let closed = false;
 
   const take = (): string | undefined => {
-    const isBacklogsTurn = backlog.size > 0 && (waiting.size === 0 || overtakes >= overtakesMax);
-    if (!isBacklogsTurn && waiting.size === 0) return undefined;
-    const [key = '', sinceMs = 0] = (isBacklogsTurn ? backlogLine : line).next().value ?? [];
-    (isBacklogsTurn ? backlog : waiting).delete(key);
-    overtakes = isBacklogsTurn || backlog.size === 0 ? 0 : overtakes + 1;
+    const isBacklogNext = backlog.size > 0 && (waiting.size === 0 || overtakes >= overtakesMax);
+    if (!isBacklogNext && waiting.size === 0) return undefined;
+    const [key = '', sinceMs = 0] = (isBacklogNext ? backlogLine : line).next().value ?? [];
+    (isBacklogNext ? backlog : waiting).delete(key);
+    overtakes = isBacklogNext || backlog.size === 0 ? 0 : overtakes + 1;
     const nowMs = clock.monotonicMs();
     observer?.taken(nowMs - sinceMs);
     dirty.delete(key);

@@ -249,16 +249,16 @@ class Estimator {
     const start = sumRanges(this.cost(range, locals), this.cost(initial, locals));
     const outer: Locals = new Map([...locals, [accumulator, this.#localOf(initial, locals)]]);
     const inner: Locals = new Map([...outer, ...this.#items(node, locals)]);
-    const turn = sumRanges(this.cost(condition, inner), this.cost(step, inner));
+    const iteration = sumRanges(this.cost(condition, inner), this.cost(step, inner));
     const end = this.cost(result, outer);
-    const turns = this.#sizeOf(range, locals) ?? unknown;
+    const iterations = this.#sizeOf(range, locals) ?? unknown;
     if (initial.kind === 'literal') this.#sizes.set(node, exactly(costSizeOf(initial.value)));
     else {
-      this.#sizes.set(node, turns);
+      this.#sizes.set(node, iterations);
       const entries = this.#entriesOf(step, inner);
       if (entries) this.#entries.set(node, entries);
     }
-    return sumRanges(start, end, multiplyRanges(turns, turn));
+    return sumRanges(start, end, multiplyRanges(iterations, iteration));
   }
 
   #binding(node: Fold, locals: Locals): Range {

@@ -17,7 +17,7 @@ import type { Locals, Planner, Run, Step } from './step.ts';
  * Yields the values of a comprehension's two iteration variables, one pair per iteration. The second value is null if
  * the comprehension has only one variable.
  */
-function* turnsOf(range: List | ValueMap, isPair: boolean): Generator<readonly [Value, Value]> {
+function* iterationsOf(range: List | ValueMap, isPair: boolean): Generator<readonly [Value, Value]> {
   if (range.kind === 'map') {
     for (const key of range.keys()) yield [key, isPair ? (range.get(key) ?? null) : null];
     return;
@@ -61,8 +61,8 @@ export function planFold(node: Fold, planner: Planner, locals: Locals): Step {
         return createFailure(`got '${typeNameOf(items)}', expected iterable type`);
       const { slots } = frame;
       slots[gathered] = undefined;
-      for (const turn of turnsOf(items, isPair)) {
-        [slots[first], slots[second]] = turn;
+      for (const iteration of iterationsOf(items, isPair)) {
+        [slots[first], slots[second]] = iteration;
         if (condition(frame) === false) break;
         slots[gathered] = step(frame);
       }

@@ -19,7 +19,7 @@ import type { ManagedCluster } from '../../clusters/kinds.ts';
 import { type Feed, feedId, feedText, isChart } from '../kinds/feed.ts';
 import { type HelmChart, type Subscription, type Workload, subscriptions } from '../kinds/objects.ts';
 import { sum } from '../plan/divide.ts';
-import { countRoundedUp } from '../plan/remainder-turns.ts';
+import { countRoundedUp } from '../plan/remainder-rotation.ts';
 import { type SitePlan, heldBack, lastRolloutStep, planSite } from '../plan/rollout.ts';
 import { type Problem, type Site, predictionTimeoutMs, scheduleSubscription } from '../plan/schedule.ts';
 import { subscriptionStatus } from '../plan/status.ts';

@@ -22,7 +22,7 @@ import {
 } from '../kinds/objects.ts';
 import { byCapacity, byWeight, moveTowardsIdeal, sum } from './divide.ts';
 import { growFirst } from './grow-first.ts';
-import { type RemainderTurns, remainderTurns } from './remainder-turns.ts';
+import { type RemainderRotation, remainderRotation } from './remainder-rotation.ts';
 
 /**
  * A managed cluster, together with one Subscription's scheduling decision for it (a Base) and releases in it
@@ -111,10 +111,10 @@ export function scheduleSubscription(input: ScheduleInput): Schedule {
 
   const chosen = new Set(members.map(({ site }) => site));
   const dropped = members.length === 0 ? [] : sites.filter((site) => !chosen.has(site) && mayRetain(spec, site));
-  const turns = remainderTurns([...chosen], input.roundedUpElsewhere);
+  const rotation = remainderRotation([...chosen], input.roundedUpElsewhere);
   const divisions = divided.map((feed) => {
-    const shares = divide(feed, members, { ...input, dividedFor, turns });
-    turns.record(feed, shares);
+    const shares = divide(feed, members, { ...input, dividedFor, rotation });
+    rotation.record(feed, shares);
     const serving = shares.filter((_, i) => !isStateless(feed) || !members[i]?.site.isLost);
     const missing = (replicasOf(feed) ?? 0) - sum(serving.map(replicasIn));
     if (shares.some(({ isPending }) => isPending))
@@ -239,13 +239,13 @@ function isAway({ isLost, base, releases }: Site, movable: readonly Feed[]): boo
 
 interface DivisionInput extends ScheduleInput {
   readonly dividedFor: string;
-  readonly turns: RemainderTurns;
+  readonly rotation: RemainderRotation;
 }
 
 function divide(
   feed: Feed,
   members: readonly Member[],
-  { spec, sites, replicasOf, nowMs, dividedFor, turns }: DivisionInput,
+  { spec, sites, replicasOf, nowMs, dividedFor, rotation }: DivisionInput,
 ): readonly Share[] {
   const [id, total] = [feedId(feed), replicasOf(feed)];
   const before = ({ site }: Member): Share => shareBefore(site, id, total);
@@ -265,7 +265,7 @@ function divide(
   const stranded = dropped.map(({ releases }) => releases.get(id)?.spec.replicas ?? 0);
   const wanted = Math.max(0, total - sum(pinned) - sum(stranded));
   const ownWeights = column(isOpen, ({ weight }) => (isDynamic(spec) ? 0 : weight));
-  const rankOf = turns.ranksFor(feed);
+  const rankOf = rotation.ranksFor(feed);
   const ownShares = (): readonly number[] => {
     if (isDynamic(spec)) return byCapacity(wanted, present, isPredicting ? [] : column(isOpen, capacityOf));
     const ideal = byWeight(wanted, ownWeights, { present, rankOf });

@@ -41,7 +41,7 @@ const withFinalizer = ({ metadata, ...claim }: Claim): Claim => ({
 
 export class ClaimWriter {
   readonly #context: PluginContext;
-  /** The result of a turn is the newest version of the claim. */
+  /** The result of a write is the newest version of the claim. */
   readonly #writes = new WriteChains<Claim>();
   #resource: ResourceClient<Claim> | undefined;
 

@@ -6,7 +6,7 @@
 import { type Feed, feedId, shortDigest } from '../kinds/feed.ts';
 import type { BaseSpec, Share } from '../kinds/objects.ts';
 
-export interface RemainderTurns {
+export interface RemainderRotation {
   /**
    * Returns a function that maps a cluster's index to its rank for the workload `feed`. If clusters tie for a replica
    * that rounding has left over, the lowest rank wins.
@@ -28,10 +28,10 @@ export const countRoundedUp = (base: BaseSpec | undefined): number =>
  * @param countElsewhere returns a cluster's number of rounded-up shares in other Subscriptions. It is called at most
  *   once per cluster, and only if there is a tie.
  */
-export function remainderTurns<T extends { readonly base: BaseSpec | undefined }>(
+export function remainderRotation<T extends { readonly base: BaseSpec | undefined }>(
   clusters: readonly T[],
   countElsewhere: (cluster: T) => number,
-): RemainderTurns {
+): RemainderRotation {
   const own = clusters.map(({ base }) => countRoundedUp(base));
   let elsewhere: readonly number[] | undefined;
   return {
