@@ -89,9 +89,7 @@ export interface Raft {
   transferLeadership(to: NodeId): 'accepted' | 'notLeader' | 'notVoter';
   /** Campaigns now, with a pre-vote if enabled. No effect on a leader, a non-voter, or a candidate whose vote is not durable yet. */
   campaign(): void;
-  /**
-   * Reports that the process of `leader` is dead. This member may then vote without waiting for the election timeout.
-   */
+  /** Reports that `leader` is dead or silent. This member may then vote without waiting for the election timeout. */
   releaseLeader(leader: NodeId): void;
   /** Discards the log up to `index`, which must be applied and durable in the state machine. */
   compact(index: number): void;

@@ -120,7 +120,7 @@ const bends: Readonly<Record<ProfileName, Bend>> = {
     faultEveryMs: chance.magnitude(150, 400),
     faultForMs: [100, 2000],
     thinkMs: 10 * clients,
-    safetyMs: 16_000,
+    safetyMs: 19_000,
   }),
 };
 

@@ -1,10 +1,12 @@
 /**
  * Starves all members of CPU time, in the runs with the profile `starved`. Their processes then run for moments, and
- * stall for up to two election timeouts in between. Such a run has three parts:
+ * stall for up to two election timeouts in between. Such a run has four parts:
  *
  * 1. The members are starved, and nothing else is wrong. No election may begin.
  * 2. The members have recovered, and the leader is cut off. It must be replaced within the usual time.
- * 3. Starvation comes and goes among the other faults, under the checks of every run.
+ * 3. The leader is cut off while so many followers are starved that an election needs one of them. It must be replaced
+ *    long before their own timeouts.
+ * 4. Starvation comes and goes among the other faults, under the checks of every run.
  */
 import type { Verdict } from '../checks/verdict.ts';
 import type { Chance } from '../environment/chance.ts';
@@ -32,6 +34,8 @@ const peak = { duration: 25, stall: [0.05, 2] } as const;
 const recovery = 12;
 /** A follower campaigns after at most two election timeouts. The third is for the election. */
 const failover = 3;
+/** These stalls give a follower the longest election timeout, and an election waits for several of them. */
+const crowdedFollower = { stall: [0.05, 0.6], failover: 9 } as const;
 
 export class Starvation {
   readonly #options: StarvationOptions;
@@ -46,7 +50,7 @@ export class Starvation {
     this.#isChecking = options.plan.profile === 'starved';
   }
 
-  /** True during the first two parts, which no other fault may disturb. */
+  /** True during the first three parts, which no other fault may disturb. */
   get isChecking(): boolean {
     return this.#isChecking;
   }
@@ -58,7 +62,9 @@ export class Starvation {
     await this.#wait(2);
     await this.#checkNoElection();
     await this.#wait(recovery);
-    await this.#checkFailover();
+    await this.#checkFailover('after starvation', failover);
+    await this.#wait(failover);
+    await this.#checkStarvedFollowers();
     this.#isChecking = false;
     while (!this.#isOver) {
       const starved = chance.shuffle(machines).slice(0, chance.within(1, machines.length));
@@ -81,19 +87,31 @@ export class Starvation {
     marks.hit('all members starved');
   }
 
-  async #checkFailover(): Promise<void> {
+  async #checkStarvedFollowers(): Promise<void> {
+    const { machines, chance } = this.#options;
+    const followers = chance.shuffle(machines.filter(({ leads }) => !leads));
+    const starved = followers.slice(Math.floor(machines.length / 2));
+    const { stall } = crowdedFollower;
+    await this.#starve(starved, { ...onset, stall: [0.5, 0.6] });
+    await Promise.all([
+      this.#starve(starved, { duration: crowdedFollower.failover, stall }),
+      this.#checkFailover('beside starved followers', crowdedFollower.failover),
+    ]);
+  }
+
+  async #checkFailover(situation: string, timeouts: number): Promise<void> {
     const { machines, network, trace, verdict } = this.#options;
     const leader = machines.find(({ leads }) => leads);
-    if (!leader) return verdict.violate('members that are no longer starved have no leader');
+    if (!leader) return verdict.violate(`${situation}, the members have no leader`);
     const others = machines.filter((machine) => machine !== leader);
     trace.note('!', `cutOff ${leader.name}`);
     for (const { name } of others) {
       network.cut(leader.name, name);
       network.cut(name, leader.name);
     }
-    await this.#wait(failover);
+    await this.#wait(timeouts);
     if (leader.leads || !others.some(({ leads }) => leads)) {
-      verdict.violate(`after starvation, a leader was not replaced within ${failover} election timeouts`);
+      verdict.violate(`${situation}, a leader was not replaced within ${timeouts} election timeouts`);
     }
     network.heal();
   }

@@ -147,6 +147,7 @@ export class Driver {
     for (const message of messages) {
       this.#news.received(message);
       if (message.type === 'propose' && !this.#forwarded.takes(message, raft.term)) continue;
+      if (message.type === 'preVote' || message.type === 'vote') parts.ticking.askedToVote();
       raft.step(message);
     }
     snapshotReceiver.stepped();

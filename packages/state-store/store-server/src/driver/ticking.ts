@@ -2,7 +2,8 @@
  * Drives Raft's ticks from the monotonic clock. When the timer fires late (the event loop stalled or the process was
  * paused), pending socket input is delivered first, and the missed ticks follow. A leader gets all missed ticks. A
  * follower gets at most one tick less than the election timeout, because the leader's silence may be this process's own
- * fault. While the process is starved, only a fraction of the ticks counts toward the election timeout.
+ * fault. While the process is starved, only a fraction of the ticks counts toward the election timeout. That delays the
+ * member's own campaign, but not its vote.
  *
  * An idle member wakes as rarely as possible. A follower in contact with its leader counts ticks only when a heartbeat
  * arrives. Its timer is set for the last tick before an election may begin, and from then on fires on every tick, so
@@ -43,6 +44,11 @@ export interface Ticking {
    * for its heartbeats.
    */
   leaderChanged(): void;
+  /**
+   * Call this before passing a vote request to Raft. A starved follower gives up a leader that has been silent for the
+   * usual election timeout, because the candidate has missed that leader too.
+   */
+  askedToVote(): void;
   stop(): void;
 }
 
@@ -56,6 +62,7 @@ export function startTicking(options: TickingOptions): Ticking {
   let dueMs = countedMs;
   /** The time of the last heartbeat from the current leader. */
   let heardMs: number | undefined;
+  let leaderChangedMs = countedMs;
   /** The fraction of a tick that has passed at a starved member's slower pace. */
   let partialTick = 0;
   let stopped = false;
@@ -118,9 +125,14 @@ export function startTicking(options: TickingOptions): Ticking {
     leaderChanged() {
       if (stopped) return;
       heardMs = undefined;
+      leaderChangedMs = clock.monotonicMs();
       timer?.cancel();
       timer = undefined;
       waitFor(1);
+    },
+    askedToVote() {
+      const silentMs = clock.monotonicMs() - (heardMs ?? leaderChangedMs);
+      if (starvation.slowdown() > 1 && silentMs >= electionTicks * tickMs) raft.releaseLeader(raft.leader);
     },
     stop() {
       stopped = true;

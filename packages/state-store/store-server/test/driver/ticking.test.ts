@@ -26,6 +26,8 @@ function startMember(role: 'leader' | 'follower', slowdown = 1, timeoutTicks = e
   const suspectedMs: number[] = [];
   const raft = {
     role,
+    leader: 1n,
+    releaseLeader: () => void (raft.leader = 0n),
     heartbeatTicks: 0,
     tick: () => void ticksAtMs.push(manual.monotonicMs()),
     tickHeartbeat: () => void raft.heartbeatTicks++,
@@ -123,5 +125,19 @@ t.test('a follower reports how late each heartbeat of one leader is', async (t) 
   await clock.advance(3 * tickMs);
   ticking.heard();
   t.equal(suspectedMs.at(-1), -tickMs, 'the first heartbeat of a leader is never late');
+  ticking.stop();
+});
+
+t.test('a starved follower gives up its leader for a candidate after the usual election timeout', async (t) => {
+  const { clock, raft, ticking } = startMember('follower', 10);
+  await clock.advance(2 * electionTicks * tickMs);
+  ticking.heard();
+  await clock.advance(electionTicks * tickMs - 1);
+  ticking.askedToVote();
+  t.equal(raft.leader, 1n);
+  await clock.advance(1);
+  t.equal(raft.leader, 1n, 'but not without a candidate');
+  ticking.askedToVote();
+  t.equal(raft.leader, 0n);
   ticking.stop();
 });
