@@ -228,3 +228,15 @@ t.test(
     await t.resolves(Promise.all(waits));
   },
 );
+
+t.test('a lease outlasts a renewal that has arrived in time, but an expired lease stays expired', async (t) => {
+  const store = createStore();
+  const { clock, lessor, expired } = primary(store);
+  for (const id of [1n, 2n]) grant(store, id);
+  clock.advance(9000);
+  lessor.hold(1n);
+  clock.advance(1000);
+  lessor.hold(2n);
+  clock.advance(8999);
+  t.strictSame([expired(), lessor.renew(1n), lessor.renew(2n)], [[2n], 10, 'expired']);
+});

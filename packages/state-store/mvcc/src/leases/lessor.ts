@@ -51,6 +51,11 @@ export interface Lessor {
    */
   renew(id: bigint): Renewal;
   /**
+   * Keeps a lease that has not expired for another TTL, without promising that to anyone. Call it when a renewal arrives,
+   * so that the lease does not expire while a slow quorum confirms the renewal.
+   */
+  hold(id: bigint): void;
+  /**
    * Returns the whole seconds until a lease expires, at least 0. Returns undefined if the lease is unknown, or if this
    * lessor (lease manager) is not the primary one, which runs on the leader.
    */
@@ -192,6 +197,10 @@ export function createLessor(store: Store, { clock, onGranted, onRevoked }: Less
       if (lowerings.has(id)) return 'lowered';
       expiriesMs.set(id, now + lease.ttlSeconds * 1000);
       return lease.ttlSeconds;
+    },
+    hold(id) {
+      const [lease, expiryMs = 0, now] = [leaseTable.get(id), expiriesMs.get(id), clock.monotonicMs()];
+      if (lease && expiryMs > now) expiriesMs.set(id, Math.max(expiryMs, now + lease.ttlSeconds * 1000));
     },
     remainingSeconds(id) {
       const atMs = expiriesMs.get(id);

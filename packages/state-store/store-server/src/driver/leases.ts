@@ -118,6 +118,7 @@ export class Leases {
 
   async #answerAsLeader({ kind, id }: LeaseQuery): Promise<LeaseAnswer> {
     const { reads, machine, metrics } = this.#options;
+    if (kind === 'renew') machine.lessor.hold(id);
     await reads.confirm();
     const { lessor, store } = machine;
     if (!lessor.isPrimary) throw toRpcError('notPrimaryLessor');
