@@ -6,6 +6,7 @@ import { gzipSync } from 'node:zlib';
 import t from 'tap';
 import { retainedBytes } from '@flotilla/base/test/support/retained-bytes';
 import {
+  RpcError,
   type RpcServerOptions,
   StatusCode,
   connectService,
@@ -256,4 +257,21 @@ t.test('with readSliceMs, a client that keeps sending lets the event loop run be
     t.equal(answered(), isSliced ? perChunk : ids.length);
     await connection.until(() => answered() === ids.length);
   }
+});
+
+t.test('a call that is refused early is counted, but neither decoded nor handled', async (t) => {
+  const statuses: StatusCode[] = [];
+  const observer = { started: () => undefined, ended: (status: StatusCode) => void statuses.push(status) };
+  const server = createRpcServer('flotilla', { observe: () => observer as never });
+  server.add(kvService, { Put: () => ({}) });
+  const refusals = [new RpcError(StatusCode.UNAVAILABLE, 'busy')];
+  server.refuseEarly?.(kvService.Put, () => refusals.pop());
+  const connection = connectRaw(server);
+  t.teardown(() => connection.close());
+  const put = (id: number, ...bytes: number[]) => [
+    headers(id, putFields),
+    data(id, message(Buffer.from(bytes)), Flag.END_STREAM),
+  ];
+  await deliver(connection, [preface, settings(), ...put(1, 0xff), ...put(3)]);
+  t.strictSame(statuses, [StatusCode.UNAVAILABLE, StatusCode.OK]);
 });

@@ -116,8 +116,9 @@ export function serveClients({ member, stopping, environment, servers }: Serving
     mounted.add(table, admitted);
     tables.push(table);
   };
-  const shed = createLoadShedder(member.proposals, environment.clock, () => servers.client.backlogMs?.() ?? 0);
-  add(kvService, kvHandlers(member, shed), kvGuards);
+  const shedder = createLoadShedder(member.proposals, environment.clock, () => servers.client.backlogMs?.() ?? 0);
+  add(kvService, kvHandlers(member, shedder), kvGuards);
+  servers.client.refuseEarly?.(kvService.Put, shedder.refusal);
   add(watchService, watchHandlers(member, environment.clock));
   add(leaseService, leaseHandlers(member, environment), leaseGuards);
   add(clusterService, clusterHandlers(member, environment), clusterGuards);

@@ -15,6 +15,7 @@ import { RpcError, StatusCode } from '../rpc/status.ts';
 export type MountedMethod = {
   readonly method: Method;
   readonly observer: CallObserver | undefined;
+  refusal: (() => RpcError | undefined) | undefined;
 } & (
   | { readonly kind: 'unary'; readonly handler: UnaryHandler<unknown, unknown> }
   | { readonly kind: 'serverStream' | 'bidi'; readonly handler: PushHandler<unknown, unknown> }
@@ -51,8 +52,9 @@ export class MethodTable {
   #mounted(method: Method, handler: Function | Pushed<unknown, unknown>): MountedMethod {
     const observer = this.#observe?.(method);
     const { kind } = method;
-    if (kind !== 'unary') return { method, observer, kind, handler: toPushHandler(handler as PushHandlerSource) };
-    return { method, observer, kind, handler: handler as UnaryHandler<unknown, unknown> };
+    if (kind !== 'unary')
+      return { method, observer, refusal: undefined, kind, handler: toPushHandler(handler as PushHandlerSource) };
+    return { method, observer, refusal: undefined, kind, handler: handler as UnaryHandler<unknown, unknown> };
   }
 
   #whyNot(path: string): string {

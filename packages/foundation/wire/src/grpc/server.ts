@@ -12,7 +12,7 @@ import type { RequestHead } from '../http2/request-head.ts';
 import type { Application } from '../http2/requests.ts';
 import type { Http2Stream, StreamReceiver } from '../http2/stream.ts';
 import type { RpcServer, RpcServerOptions } from '../rpc/server.ts';
-import type { Handlers, ServiceTable } from '../rpc/service.ts';
+import type { Handlers, Method, ServiceTable } from '../rpc/service.ts';
 import { RpcError, StatusCode } from '../rpc/status.ts';
 import { failureBlock } from './answers.ts';
 import { ServerCallContext } from './call-context.ts';
@@ -105,6 +105,12 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
 
   backlogMs(): number {
     return this.#readSlice?.backlogMs ?? 0;
+  }
+
+  refuseEarly({ path }: Method, refusal: () => RpcError | undefined): void {
+    const mounted = this.#methods.find(path);
+    if (mounted instanceof RpcError) throw mounted;
+    mounted.refusal = refusal;
   }
 
   shutDownConnections(): void {

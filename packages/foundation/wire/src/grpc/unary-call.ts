@@ -113,6 +113,11 @@ export class UnaryCall implements StreamReceiver, Expiring {
     context.requestBytes = message;
     this.#stream.released(this.#stream.heldBytes);
     this.#host.onReceived?.(message.length);
+    const refusal = this.#mounted.refusal?.();
+    if (refusal) {
+      observer?.ended(refusal.status, observer.started(context));
+      return this.#fail(refusal);
+    }
     let request: unknown;
     try {
       request = decodeRequest(this.#mounted, message);

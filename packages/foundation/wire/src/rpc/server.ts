@@ -3,7 +3,7 @@ import type { Duplex } from 'node:stream';
 import type { ClientBudget } from '@flotilla/base';
 import type { HttpHandler } from './http-exchange.ts';
 import type { CallContext, Handlers, Method, ServiceTable } from './service.ts';
-import type { StatusCode } from './status.ts';
+import type { RpcError, StatusCode } from './status.ts';
 
 /** Observes the calls of one method. */
 export interface CallObserver {
@@ -76,6 +76,11 @@ export interface RpcServer {
   accept(socket: Duplex, limits?: { readonly maxConcurrentStreams: number }): void;
   /** Returns for how many milliseconds `readSliceMs` has kept requests unread without a break. Absent in grpc-js. */
   backlogMs?(): number;
+  /**
+   * Calls `refusal` before each request of an added unary method is decoded, and fails the call with the error that it
+   * returns. That is cheaper than a failure in the handler. Absent in grpc-js.
+   */
+  refuseEarly?(method: Method, refusal: () => RpcError | undefined): void;
   /** Sends GOAWAY on the open connections, which close after their calls. Absent in grpc-js. */
   shutDownConnections?(): void;
   /** Stops accepting calls, gives the calls in progress `graceMs` to finish, and then closes all connections. */

@@ -30,7 +30,7 @@ import {
 } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import { createAnswerer } from './answers.ts';
-import type { LoadShedder } from './load-shedding.ts';
+import { type LoadShedder, shedsNothing } from './load-shedding.ts';
 import { rangeStream } from './range-stream.ts';
 import { requireLeader } from './require-leader.ts';
 import { createHeaderEncoder, createHeaderMaker, requireAnswer } from './response-header.ts';
@@ -41,7 +41,7 @@ import { createHeaderEncoder, createHeaderMaker, requireAnswer } from './respons
  */
 const maxComparedKeys = 5_000_000;
 
-export function kvHandlers(member: Member, shed: LoadShedder = () => undefined): Handlers<typeof kvService> {
+export function kvHandlers(member: Member, shedder: LoadShedder = shedsNothing): Handlers<typeof kvService> {
   const header = createHeaderMaker(member);
   const { maxTxnOps } = member.settings;
   const { requests: durations } = member.metrics;
@@ -55,6 +55,11 @@ export function kvHandlers(member: Member, shed: LoadShedder = () => undefined):
     const { response, revision, reading } = requireAnswer(outcome);
     if (reading) return await answer(reading, { context, purpose: 'write' });
     return new Encoded(encodeAnswer(type, response, encodedHeader(revision)));
+  }
+
+  function writeUnlessBusy(type: AnsweredType, context: CallContext): Promise<Encoded | Paced> {
+    const refusal = shedder.refusal();
+    return refusal ? Promise.reject(refusal) : write(type, context);
   }
 
   async function read(request: etcdserverpb.RangeRequest, context: CallContext): Promise<Encoded | Paced> {
@@ -100,21 +105,21 @@ export function kvHandlers(member: Member, shed: LoadShedder = () => undefined):
     Put(request, context) {
       requireLeader(member, context);
       reject(checkPut(request));
-      return shed() ?? write('put', context);
+      return writeUnlessBusy('put', context);
     },
     DeleteRange(request, context) {
       requireLeader(member, context);
       reject(checkDeleteRange(request));
-      return shed() ?? write('deleteRange', context);
+      return writeUnlessBusy('deleteRange', context);
     },
     async Txn(request, context) {
       requireLeader(member, context);
       reject(checkTxn(request, maxTxnOps));
       if (!isReadOnlyTxn(request)) {
-        const refusal = shed();
-        if (refusal) return await refusal;
-        rejectCostlyCompares(request);
-        return await write('txn', context);
+        return await shedder.admit(request, () => {
+          rejectCostlyCompares(request);
+          return write('txn', context);
+        });
       }
       if (!isSerializableTxn(request)) await member.reads.confirm();
       const beganMs = performance.now();

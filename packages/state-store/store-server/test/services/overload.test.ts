@@ -4,6 +4,7 @@ import { Proposals } from '@flotilla/store-server';
 import { systemRandomness } from '@flotilla/base';
 import { createTestClock } from '@flotilla/mvcc/test/support/test-clock';
 import { mebibyte, testBoundaries } from '@flotilla/base/test/support/boundaries';
+import { etcdserverpb } from '@flotilla/wire';
 import { Reads } from '../../dist/driver/reads.js';
 import { createLoadShedder } from '../../dist/services/load-shedding.js';
 
@@ -170,11 +171,11 @@ t.test('a starved member serves a read whose ReadIndex round takes more than 500
 function beginShedding() {
   const { proposals, clock, submit } = begin();
   const input = { backlogMs: 0 };
-  const shed = createLoadShedder(proposals, clock, () => input.backlogMs);
+  const { refusal: shed, admit } = createLoadShedder(proposals, clock, () => input.backlogMs);
   const queue = (count: number): void => {
     for (let i = 0; i < count; i++) submit().catch(() => undefined);
   };
-  return { proposals, clock, input, shed, queue };
+  return { proposals, clock, input, shed, admit, queue };
 }
 
 t.test('writes are refused once 1,000 proposals are pending and the oldest has waited for over 1.5 s', async (t) => {
@@ -183,13 +184,13 @@ t.test('writes are refused once 1,000 proposals are pending and the oldest has w
   clock.advance(1500);
   t.equal(shed(), undefined, 'a burst is queued');
   clock.advance(1);
-  await t.rejects(shed(), tooMany);
+  t.match(shed(), tooMany);
   proposals.failAll('serverStopped');
   queue(999);
   clock.advance(500);
   t.equal(shed(), undefined, 'a few proposals may wait for long');
   queue(1);
-  await t.rejects(shed(), tooMany, 'just after a refusal, a shorter wait is too long');
+  t.match(shed(), tooMany, 'just after a refusal, a shorter wait is too long');
   proposals.failAll('serverStopped');
   queue(1000);
   t.equal(shed(), undefined, 'the proposals that have ended do not count');
@@ -201,5 +202,29 @@ t.test('the time for which requests have stayed unread counts as waiting', async
   const { input, shed, queue } = beginShedding();
   queue(1000);
   input.backlogMs = 1501;
-  await t.rejects(shed(), tooMany);
+  t.match(shed(), tooMany);
+});
+
+t.test('during an overload, 500 writes of Lease objects and 500 fenced writes may be pending', async (t) => {
+  const { input, admit, queue } = beginShedding();
+  queue(1000);
+  input.backlogMs = 1501;
+  const { CREATE, MOD } = etcdserverpb.Compare.CompareTarget;
+  const update = (key: string) => ({ key: Buffer.from(key), target: MOD, mod_revision: 3 });
+  const createdAt = (revision: number) => ({ key: Buffer.from('lock'), target: CREATE, create_revision: revision });
+  const pod = update('/registry/pods/default/web');
+  const ends: (() => void)[] = [];
+  const write = () => new Promise<void>((resolve) => ends.push(resolve));
+  for (const compare of [[], [pod], [createdAt(0), pod]]) await t.rejects(admit({ compare }, write), tooMany);
+  for (const compare of [
+    [createdAt(7), pod],
+    [createdAt(7), update('/registry/leases/kube-system/kube-scheduler')],
+  ]) {
+    const [first] = Array.from({ length: 500 }, () => admit({ compare }, write));
+    await t.rejects(admit({ compare }, write), tooMany);
+    ends.at(-500)?.();
+    await first;
+    void admit({ compare }, write);
+  }
+  t.equal(ends.length, 1002, 'a write that ends makes room for another');
 });
