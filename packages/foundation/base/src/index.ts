@@ -132,6 +132,7 @@ export { type LogFields, type LogLevel, type Logger, logLevels, silentLogger } f
 export { createLogger } from './observability/logging.ts';
 export { publicKeyHash } from './pki/public-key-hash.ts';
 export { type Randomness, seededRandomness, systemRandomness } from './randomness.ts';
+export { createAdaptiveTimeout } from './time/adaptive-timeout.ts';
 export { type Clock, type Timer, sleep, systemClock } from './time/clock.ts';
 export { durationMs, durationProblem } from './time/duration.ts';
 export { startTimer, timeoutSignal } from './time/long-timer.ts';

@@ -9,13 +9,14 @@ import {
   type Clock,
   OperatingError,
   type Randomness,
+  createAdaptiveTimeout,
   createBackoff,
   sleep,
   unlessAborted,
 } from '@flotilla/base';
 import { type CallOptions, RpcError, StatusCode } from '@flotilla/wire';
 import type { Endpoint, Endpoints } from './endpoints.ts';
-import { isBusyError, mayHaveHappened, toOperatingError, unknownOutcome } from './errors.ts';
+import { isPassing, mayHaveHappened, setbackOf, toOperatingError, unknownOutcome } from './errors.ts';
 import type { CallLimits } from './kv-shapes.ts';
 import { type Login, isStaleToken } from './login.ts';
 
@@ -54,40 +55,17 @@ export interface CallerOptions {
 
 const leaderRequired: Readonly<Record<string, string>> = { hasleader: 'true' };
 
-/** The gRPC statuses after which an attempt on another endpoint may succeed. */
-const passing: ReadonlySet<StatusCode> = new Set([
-  StatusCode.UNAVAILABLE,
-  StatusCode.DEADLINE_EXCEEDED,
-  StatusCode.INTERNAL,
-  StatusCode.CANCELLED,
-]);
-
-/** The transient errors that etcd sends with other statuses. */
-const passingTexts: ReadonlySet<string> = new Set([
-  'etcdserver: rpc not supported for learner',
-  'etcdserver: too many requests',
-  'context deadline exceeded',
-  'raft proposal dropped',
-]);
-
 /** A call leaves a busy member only after this many refusals, because a move also reopens the client's watches. */
 const refusalsPerEndpoint = 6;
 
-const movedText = 'the client has moved to another endpoint';
-
-/**
- * The errors that are no reason to leave an endpoint. A member that reports a change of leader follows the new leader,
- * whereas the next endpoint may be the old leader's dead machine.
- */
-const innocentTexts: ReadonlySet<string> = new Set(['etcdserver: leader changed', movedText]);
-
-/** Returns true if the error is transient or specific to the endpoint, so that another endpoint is worth trying. */
-export function isPassing(error: unknown): error is RpcError {
-  return error instanceof RpcError && (passing.has(error.status) || passingTexts.has(error.message));
-}
-
 export function createCaller(options: CallerOptions): Caller {
   const { endpoints, login, clock, randomness } = options;
+  const attemptLimit = createAdaptiveTimeout(options.attemptTimeoutMs);
+  const noteAnswer = (endpoint: Endpoint, sentMs: number): void => {
+    const atMs = clock.monotonicMs();
+    attemptLimit.note(atMs - sentMs);
+    options.onAnswer?.({ endpoint, atMs, tookMs: atMs - sentMs });
+  };
 
   const attempt = <Res>(call: UnaryCall<Res>, endpoint: Endpoint, timeoutMs: number): Promise<Res> => {
     const callOptions = {
@@ -118,18 +96,19 @@ export function createCaller(options: CallerOptions): Caller {
           throwIfAborted(limits?.signal);
           // A write gets no per-attempt timeout, because aborting an attempt would leave its outcome unknown.
           const attemptMs =
-            repeatable && endpoints.all.length > 1 ? Math.min(leftMs(), options.attemptTimeoutMs) : leftMs();
+            repeatable && endpoints.all.length > 1 ? Math.min(leftMs(), attemptLimit.timeoutMs()) : leftMs();
           const sentMs = clock.monotonicMs();
           const response = await attempt(call, endpoint, attemptMs);
-          const atMs = clock.monotonicMs();
-          if (call.needsLeader) options.onAnswer?.({ endpoint, atMs, tookMs: atMs - sentMs });
+          if (call.needsLeader) noteAnswer(endpoint, sentMs);
           return response;
         } catch (error) {
           if (!isPassing(error)) throw verdict(error, repeatable);
           if (limits?.signal?.aborted === true) throw verdict(error, repeatable);
-          const isBusy = isBusyError(error);
-          const stays = isBusy ? ++refusals % refusalsPerEndpoint !== 0 : innocentTexts.has(error.message);
-          if (!stays) endpoints.failed(endpoint, error.message);
+          const setback = setbackOf(error);
+          const isBusy = setback === 'busy';
+          // A member that reports a change of leader follows the new one, whereas the next endpoint may be the dead one.
+          const stays = isBusy ? ++refusals % refusalsPerEndpoint !== 0 : setback === 'leaderChanged';
+          if (!stays && !moved.aborted) endpoints.failed(endpoint, error.message);
           if (!repeatable && mayHaveHappened(error)) throw verdict(error, repeatable);
           // Back off only after a refusal, or a full round of endpoints.
           backoff ??= createBackoff({ initialMs: 20, maxMs: 250 }, randomness);
@@ -157,7 +136,8 @@ export function createCaller(options: CallerOptions): Caller {
 /** Waits for a connection, but gives up when the client moves on, because a dead machine takes seconds to time out. */
 function unlessMoved(connecting: Promise<void>, moved: AbortSignal): Promise<void> {
   return unlessAborted(connecting, moved).catch((error: unknown) => {
-    throw moved.aborted ? new RpcError(StatusCode.UNAVAILABLE, movedText, { wasNeverSent: true }) : error;
+    if (!moved.aborted) throw error;
+    throw new RpcError(StatusCode.UNAVAILABLE, 'the client has moved to another endpoint', { wasNeverSent: true });
   });
 }
 

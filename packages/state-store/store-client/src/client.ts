@@ -35,7 +35,10 @@ export interface EtcdClientOptions {
   readonly onProbed?: (isServing: boolean) => void;
   /** Timeout of a call including all retries, in milliseconds, unless the call overrides it. Default: 10,000. */
   readonly timeoutMs?: number;
-  /** Milliseconds to wait for an endpoint's response before a read is retried on the next. Default: 3,000. */
+  /**
+   * Milliseconds to wait for an endpoint's response before a read is retried on the next. It grows while most responses
+   * are slow. Default: 3,000.
+   */
   readonly attemptTimeoutMs?: number;
   /**
    * For write-heavy clients such as an API server: connects to the leader and batches concurrent writes. Default:

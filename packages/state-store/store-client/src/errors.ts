@@ -109,5 +109,33 @@ export function unknownOutcome(error: RpcError): OperatingError {
   );
 }
 
-/** Returns true if the member has refused the call because it is overloaded. */
-export const isBusyError = (error: RpcError): boolean => error.message === busyText;
+/** The reason for a failure after which another attempt may succeed. */
+export type Setback = 'busy' | 'leaderChanged' | 'endpointFailed';
+
+/** The gRPC statuses after which an attempt on another endpoint may succeed. */
+const passing: ReadonlySet<StatusCode> = new Set([
+  StatusCode.UNAVAILABLE,
+  StatusCode.DEADLINE_EXCEEDED,
+  StatusCode.INTERNAL,
+  StatusCode.CANCELLED,
+]);
+
+const setbackOfText: ReadonlyMap<string, Setback> = new Map([
+  [busyText, 'busy'],
+  ['etcdserver: leader changed', 'leaderChanged'],
+  // etcd sends these transient errors with other statuses.
+  ['etcdserver: rpc not supported for learner', 'endpointFailed'],
+  ['etcdserver: too many requests', 'endpointFailed'],
+  ['context deadline exceeded', 'endpointFailed'],
+  ['raft proposal dropped', 'endpointFailed'],
+]);
+
+/** Returns undefined if the error is final. */
+export function setbackOf({ status, message }: RpcError): Setback | undefined {
+  return setbackOfText.get(message) ?? (passing.has(status) ? 'endpointFailed' : undefined);
+}
+
+/** Returns true if the error is transient or specific to the endpoint, so that another endpoint is worth trying. */
+export function isPassing(error: unknown): error is RpcError {
+  return error instanceof RpcError && setbackOf(error) !== undefined;
+}

@@ -23,9 +23,8 @@ import {
   sleep,
 } from '@flotilla/base';
 import { type CallOptions, RpcError, StatusCode, etcdserverpb, type mvccpb, toSafeInteger } from '@flotilla/wire';
-import { isPassing } from './caller.ts';
 import type { Endpoint, Endpoints } from './endpoints.ts';
-import { CompactedError, toOperatingError } from './errors.ts';
+import { CompactedError, isPassing, toOperatingError } from './errors.ts';
 import { toKeyValue, toOptionalKeyValue } from './header.ts';
 import { requireSafeInteger, rangeToWire } from './kv-requests.ts';
 import { type Login, isStaleToken } from './login.ts';

@@ -4,11 +4,13 @@ import { RpcError, StatusCode } from '@flotilla/wire';
 import t from 'tap';
 import { createCaller } from '../dist/caller.js';
 
+const moved = new AbortController().signal;
+
 /** Makes a call of 3 s whose attempts are refused until `silentFromMs`, and time out from then on. */
 async function codeOfCall({ silentFromMs = 0, repeatable = true, wasNeverSent = true }) {
   const [clock, endpoint] = [createManualClock(), {}];
   const startMs = clock.monotonicMs();
-  const endpoints = { all: [endpoint], current: () => endpoint, failed: () => undefined };
+  const endpoints = { all: [endpoint], current: () => endpoint, failed: () => undefined, moved };
   const caller = createCaller({ endpoints, clock, randomness: { next: () => 0.5 }, timeoutMs: 3000 } as never);
   const attempt = async (_: unknown, { timeoutMs = 0 }) => {
     if (clock.monotonicMs() - startMs < silentFromMs)
@@ -43,7 +45,7 @@ t.test('a read or a write that a busy member refuses is retried until the timeou
       [Infinity, 'ETCD_TOO_MANY_REQUESTS'],
     ] as const) {
       const clock = createManualClock();
-      const endpoints = { all: [{}], current: () => ({}), failed: () => undefined };
+      const endpoints = { all: [{}], current: () => ({}), failed: () => undefined, moved };
       const caller = createCaller({ endpoints, clock, randomness: { next: () => 0.5 }, timeoutMs: 3000 } as never);
       let attempts = 0;
       const attempt = () => (attempts++ < refusedAttempts ? Promise.reject(refusal) : Promise.resolve('done'));
@@ -109,7 +111,12 @@ t.test('a call stays with a busy member for five refusals, and then tries anothe
   const clock = createManualClock();
   const leftAt: number[] = [];
   let attempts = 0;
-  const endpoints = { all: [{}, {}], current: () => ({ isConnected: true }), failed: () => leftAt.push(attempts) };
+  const endpoints = {
+    all: [{}, {}],
+    current: () => ({ isConnected: true }),
+    failed: () => leftAt.push(attempts),
+    moved,
+  };
   const options = { endpoints, clock, randomness: { next: () => 0.5 }, timeoutMs: 3000, attemptTimeoutMs: 1000 };
   const refusal = new RpcError(StatusCode.UNAVAILABLE, 'there is no connection available');
   const attempt = () => (++attempts <= 8 ? Promise.reject(refusal) : Promise.resolve('done'));
@@ -122,4 +129,20 @@ t.test('a call stays with a busy member for five refusals, and then tries anothe
   await clock.advance(3000);
   t.equal(await outcome, 'done');
   t.strictSame(leftAt, [6]);
+});
+
+t.test('an attempt gets more time while most responses are slow, and not after a single slow one', async (t) => {
+  const clock = createManualClock();
+  const endpoints = { all: [{}, {}], current: () => ({ isConnected: true }), moved };
+  const caller = createCaller({ endpoints, clock, timeoutMs: 60_000, attemptTimeoutMs: 3000 } as never);
+  const timeoutAfter = async (count: number, tookMs: number): Promise<unknown> => {
+    const read = (attempt: (_: unknown, limits: { timeoutMs?: number }) => Promise<unknown>) =>
+      caller.call({ repeatable: true, needsLeader: true, attempt, limits: undefined });
+    for (let i = 0; i < count; i++) await Promise.all([read(() => sleep(clock, tookMs)), clock.advance(tookMs)]);
+    return await read(async (_, { timeoutMs }) => timeoutMs);
+  };
+  t.equal(await timeoutAfter(1, 2900), 3000);
+  t.equal(Math.round(Number(await timeoutAfter(50, 2000)) / 1000), 10);
+  t.equal(await timeoutAfter(50, 10_000), 30_000);
+  t.equal(await timeoutAfter(30, 1), 3000);
 });

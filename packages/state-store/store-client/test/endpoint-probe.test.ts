@@ -1,5 +1,5 @@
 /** Tests when the probe moves a client to another member. */
-import { createManualClock } from '@flotilla/base';
+import { createManualClock, sleep } from '@flotilla/base';
 import { RpcError, StatusCode } from '@flotilla/wire';
 import t from 'tap';
 import type { Answer } from '../dist/caller.js';
@@ -36,7 +36,7 @@ for (const [title, failures, expected] of cases) {
   });
 }
 
-t.test('a member is probed only a second after its latest response, and gets more time if that was slow', async (t) => {
+t.test('a member is probed only a second after its latest response', async (t) => {
   const [clock, closing] = [createManualClock(), new AbortController()];
   const startMs = clock.monotonicMs();
   const probes: [atMs: number, timeoutMs: number][] = [];
@@ -56,8 +56,38 @@ t.test('a member is probed only a second after its latest response, and gets mor
   closing.abort();
   await probing;
   t.strictSame(probes, [
-    [4000, 2400],
+    [4000, 750],
     [5000, 750],
   ]);
   t.strictSame(new Set(reports), new Set([true]));
+});
+
+/** Probes two members that take these times to respond, after a response that took 2 s. Returns the first outcome. */
+async function probeAfterSlowAnswer(...responseMs: readonly number[]) {
+  const [clock, closing] = [createManualClock(), new AbortController()];
+  const startMs = clock.monotonicMs();
+  const all = responseMs.map((tookMs) => ({
+    cluster: {
+      async MemberList(_: unknown, { timeoutMs }: { timeoutMs: number }) {
+        await sleep(clock, Math.min(tookMs, timeoutMs), closing.signal);
+        if (tookMs > timeoutMs) throw new RpcError(silent, '');
+      },
+    },
+  }));
+  const outcome: { isServing?: boolean; movedAtMs?: number } = {};
+  const moveTo = () => (outcome.movedAtMs ??= clock.monotonicMs() - startMs);
+  const endpoints = { all, current: () => all[0], moveTo, moved: closing.signal, closed: closing.signal };
+  const answer = { endpoint: all[0], atMs: startMs, tookMs: 2000 } as unknown as Answer;
+  const report = (isServing: boolean) => (outcome.isServing ??= isServing);
+  const probing = probeEndpoints(endpoints as unknown as Endpoints, clock, report, () => answer);
+  await clock.advance(5000);
+  closing.abort();
+  await probing;
+  return outcome;
+}
+
+t.test('after a slow response, a client leaves a hung member as fast as ever, but stays among slow ones', async (t) => {
+  t.strictSame(await probeAfterSlowAnswer(Infinity, 1), { isServing: true, movedAtMs: 2500 });
+  t.strictSame(await probeAfterSlowAnswer(2000, 2500), { isServing: true });
+  t.strictSame(await probeAfterSlowAnswer(Infinity, Infinity), { isServing: false });
 });

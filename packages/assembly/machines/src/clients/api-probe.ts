@@ -5,7 +5,7 @@ import { createConnection } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { type StateDirectory, apiServerName, certificateFiles } from '@flotilla/cluster';
 import { splitHostPort } from '@flotilla/api-client/daemon';
-import { deferToEventLoop } from '@flotilla/base';
+import { createAdaptiveTimeout, deferToEventLoop } from '@flotilla/base';
 import { generationIn, newestGeneration, rememberGeneration } from '../trust/generation.ts';
 
 /** Checks the readiness of API servers, which are given as `host:port`. */
@@ -26,7 +26,7 @@ export interface ApiProbe {
 }
 
 export interface ProbeLimits {
-  /** The timeout for a server's response to a probe, in milliseconds. */
+  /** The timeout for a server's response to a probe, in milliseconds. It grows while most responses are slow. */
   readonly answerMs: number;
   /**
    * The timeout, in milliseconds, for an extra TCP connection to a server that has not responded yet. The kernel
@@ -48,6 +48,7 @@ export function openApiProbe(state: StateDirectory, { answerMs, connectMs }: Pro
   // needs the certificate to read the server's generation, a number that increases with each restore of the cluster.
   const agent = new Agent({ keepAlive: true, ca, servername: apiServerName, maxCachedSessions: 0 });
   const generations = new Map<string, number>();
+  const answerLimit = createAdaptiveTimeout(answerMs);
   let isClosed = false;
   let newest = newestGeneration(state);
   const isCurrent = (server: string): boolean => (generations.get(server) ?? 0) >= newest;
@@ -60,7 +61,9 @@ export function openApiProbe(state: StateDirectory, { answerMs, connectMs }: Pro
     new Promise((resolve) => {
       if (isClosed) return resolve(false);
       const options = { ...splitHostPort(server), agent, path: '/readyz', headers: { host: apiServerName } };
+      const sentMs = performance.now();
       const request = get(options, (response) => {
+        answerLimit.note(performance.now() - sentMs);
         const { socket, statusCode } = response.resume();
         const names = socket instanceof TLSSocket ? socket.getPeerCertificate().subjectaltname : undefined;
         resolve(statusCode === 200 && accept(server, generationIn(names)));
@@ -68,7 +71,7 @@ export function openApiProbe(state: StateDirectory, { answerMs, connectMs }: Pro
       const ended = new AbortController();
       const giveUp = (): void => void request.destroy();
       // The timeout is deferred, so that a response that arrived while this process was stalled is processed first.
-      const timers = [setTimeout(() => deferToEventLoop(giveUp), answerMs)];
+      const timers = [setTimeout(() => deferToEventLoop(giveUp), answerLimit.timeoutMs())];
       if (connectMs !== undefined) {
         const checkMachine = () =>
           void acceptsConnection(server, connectMs, ended.signal).then(
