@@ -15,13 +15,14 @@ export interface CandidateSettings {
   /** The address of the API server, as `host:port`. */
   readonly server: string;
   readonly otherApiServers: readonly string[];
+  readonly storeMember?: { readonly target: string; readonly files: Readonly<Record<'ca' | 'cert' | 'key', string>> };
   readonly election: string;
   readonly identity: string;
   readonly ttlSeconds: number;
 }
 
 const settings = JSON.parse(process.argv[2] ?? '') as CandidateSettings;
-const { kubeconfig, server, otherApiServers, election, identity, ttlSeconds } = settings;
+const { kubeconfig, server, otherApiServers, storeMember, election, identity, ttlSeconds } = settings;
 const report = (message: Report): void => void process.send?.(message);
 process.on('disconnect', () => process.exit());
 
@@ -30,7 +31,8 @@ await createLeaderElector({
   name: election,
   identity,
   ttlSeconds,
-  replication: { isSoleReplica: () => false, otherApiServers: () => otherApiServers },
+  replication: { isSoleReplica: () => false, otherApiServers: () => otherApiServers, storeMember },
+  endsTermOnExpiry: false,
   async onStartedLeading({ client, signal }) {
     const obey = async (order: Order): Promise<void> => {
       if (order.type === 'block') {

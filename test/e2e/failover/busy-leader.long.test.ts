@@ -4,6 +4,7 @@
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { leases } from '@flotilla/api';
 import { createApiClient, loadKubeconfig, unlessNotFound } from '@flotilla/api-client';
@@ -126,6 +127,24 @@ void t.test(
     t.equal(await leader.write(), fence, 'it writes with its first fence');
   },
 );
+
+void t.test('a busy scheduler renews its lease at the store member when no API server responds', async (t) => {
+  const directory = t.testdir(cluster.store.tls);
+  const files = { ca: join(directory, 'ca'), cert: join(directory, 'cert'), key: join(directory, 'key') };
+  const storeMember = { target: new URL(cluster.store.endpoints[0] ?? '').host, files };
+  const proxy = await startHoldingProxy(t, apiServer);
+  const settings = { election: 'kube-scheduler', server: proxy.address, storeMember };
+  const leader = startCandidate(t, { ...settings, identity: 'leader' });
+  await leader.untilLeading();
+  const fence = await leader.write();
+  await leader.block(3 * ttlSeconds * 1000);
+  proxy.hold();
+  const { id: lease } = await store.lease.grant({ ttlSeconds: 2 * ttlSeconds });
+  await store.kv.put({ key: '/flotilla/elections/store-timer/1', value: '', lease });
+  await untilCandidates('store-timer', 0);
+  proxy.release();
+  t.equal(await leader.write(), fence, 'it writes with its first fence');
+});
 
 void t.test(
   'a leader that was paused until its lease expired keeps leading, with a new fencing token, if no other candidate led meanwhile',

@@ -275,3 +275,41 @@ t.test(
     t.strictSame(link.grants, [6]);
   },
 );
+
+for (const [name, isKept] of [
+  ['kube-scheduler', true],
+  [election, false],
+] as const) {
+  t.test(
+    `the leader of ${name} ${isKept ? 'keeps' : 'loses'} its term if its keep-alives are answered late`,
+    async (t) => {
+      const { clock, server, start } = setUp(t);
+      const client = server.client();
+      // Each response arrives three keep-alives late, which is 6 s.
+      let heldBack = 0;
+      const keepAlive: typeof server.elections.keepAlive = async function* (lease, ticks, options) {
+        for await (const remaining of server.elections.keepAlive(lease, ticks, options)) {
+          if (++heldBack > 3) yield remaining;
+        }
+      };
+      const slow = { ...client, transport: { ...client.transport, elections: { ...server.elections, keepAlive } } };
+      const [a, b] = [await start('a', { name, client: slow, ttlSeconds: 6 }), await start('b', { name })];
+      await clock.advance(30_000);
+      t.same([a.elector.isLeader, b.elector.isLeader], [isKept, !isKept]);
+    },
+  );
+
+  t.test(
+    `the leader of ${name} ${isKept ? 'keeps' : 'loses'} its term if its Lease object cannot be written for 55 s`,
+    async (t) => {
+      const { clock, server, start } = setUp(t);
+      const [a, b] = [await start('a', { name }), await start('b', { name })];
+      const failsUntilMs = clock.monotonicMs() + 55_000;
+      server.intercept = ({ verb }) => {
+        if (verb === 'update' && clock.monotonicMs() < failsUntilMs) throw new Error('too slow');
+      };
+      await clock.advance(120_000);
+      t.same([a.elector.isLeader, b.elector.isLeader], [isKept, !isKept]);
+    },
+  );
+}

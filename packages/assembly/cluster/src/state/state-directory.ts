@@ -130,7 +130,7 @@ export function stateDirectoryAt(root: string): StateDirectory {
     privateKubeconfig: join(root, 'private-kubeconfig'),
     etcdctl: join(root, 'etcdctl.env'),
     pki: join(root, 'pki'),
-    storePki: join(root, 'pki', 'store'),
+    storePki: join(root, serverStateFiles.storePki),
     serviceAccountKeys: { privateKey: join(root, 'pki', 'sa.key'), publicKey: join(root, 'pki', 'sa.pub') },
     drawn: join(root, 'drawn.json'),
     ranges: join(root, 'ranges.json'),

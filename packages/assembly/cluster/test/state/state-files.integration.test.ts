@@ -244,6 +244,15 @@ void t.test(
     cluster.writeMachineRecord(state, machine);
     cluster.rememberApiServers(state.apiServers, ['10.0.0.1:1']);
     t.ok(replication().isSoleReplica());
+    t.equal(replication().storeMember, undefined, 'a server with an external etcd has no member');
+    const files = {
+      ca: join(state.storePki, 'ca.crt'),
+      cert: join(state.storePki, 'admin.crt'),
+      key: join(state.storePki, 'admin.key'),
+    };
+    mkdirSync(state.storePki, { recursive: true });
+    writeFileSync(files.key, '');
+    t.strictSame(replication().storeMember, { target: `${machine.address}:2379`, files });
     for (const servers of [['a:1', 'b:1'], ['b:1']]) cluster.rememberApiServers(state.apiServers, servers);
     t.strictSame([replication().isSoleReplica(), replication().otherApiServers?.()], [false, ['b:1', 'a:1']]);
     cluster.rememberApiServers(

@@ -57,7 +57,7 @@ export function checkControllerOptions<T extends KubeObject>(options: AnyControl
     ),
     ...durations.flatMap((key) => findNonPositive(key, options[key])),
     ...(endpoints === false ? [] : findUnknownOptions(endpoints, ['host', 'port'], 'endpoints')),
-    ...findUnknownOptions(replication, ['isSoleReplica', 'otherApiServers'], 'replication'),
+    ...findUnknownOptions(replication, ['isSoleReplica', 'otherApiServers', 'storeMember'], 'replication'),
     ...(hasSetup(options)
       ? findUnknownOptions<SetupOptions & Partial<ControllerDefinition>>(options, [...commonKeys, 'setup'])
       : findReconcilerProblems(options)),

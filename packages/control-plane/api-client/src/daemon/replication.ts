@@ -21,6 +21,8 @@ export const replicaFlags = {
   },
 } as const satisfies OptionTable;
 
+const storeClientPort = 2379;
+
 export type ReplicaSettings = Partial<OptionValues<typeof replicaFlags>>;
 
 /**
@@ -40,5 +42,13 @@ export function createReplication(settings: ReplicaSettings): Replication {
   // a sole replica just before its standby replicas come back.
   const otherApiServers = (): readonly string[] =>
     knownServers().filter((one) => splitHostPort(one).host !== ownAddress);
-  return { isSoleReplica: () => isSole || otherApiServers().length === 0, otherApiServers };
+  const storeMember = findStoreMember(directory, ownAddress);
+  return { isSoleReplica: () => isSole || otherApiServers().length === 0, otherApiServers, storeMember };
+}
+
+/** Returns undefined for a server that uses an external etcd. */
+function findStoreMember(directory: string, address: string): Replication['storeMember'] {
+  const pki = join(directory, serverStateFiles.storePki);
+  const files = { ca: join(pki, 'ca.crt'), cert: join(pki, 'admin.crt'), key: join(pki, 'admin.key') };
+  return existsSync(files.key) ? { target: `${address}:${storeClientPort}`, files } : undefined;
 }

@@ -3,7 +3,11 @@ import { existsSync, readFileSync } from 'node:fs';
 import { followFile } from '@flotilla/base';
 
 /** The names of the files with the machine's own record, and with the `host:port` of each known API server. */
-export const serverStateFiles = { machine: 'machine.json', apiServers: 'api-servers.json' } as const;
+export const serverStateFiles = {
+  machine: 'machine.json',
+  apiServers: 'api-servers.json',
+  storePki: 'pki/store',
+} as const;
 
 export function readApiServers(file: string): readonly string[] {
   return parseApiServers(existsSync(file) ? readFileSync(file, 'utf8') : '');

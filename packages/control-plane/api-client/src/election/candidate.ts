@@ -2,6 +2,7 @@
  * The individual steps that one candidate takes in a `flotilla.v1` leader election. `fenced-election.ts` runs the steps
  * in order.
  */
+import { isBuiltinElection } from '@flotilla/api';
 import { errorMessageOf, untilSharedMoment, retry } from '@flotilla/base';
 import type { CampaignResult, ElectionService } from '../transport/election-service.ts';
 import { isForbidden, isLeaderFenced, isUnimplemented, unlessNotFound } from '../transport/errors.ts';
@@ -30,6 +31,8 @@ export interface Victory extends CampaignResult {
 
 export interface FencedCandidate {
   readonly lock: LeaseLock;
+  /** True for the scheduler and the controller manager, which do nothing but fenced writes. */
+  readonly onlyWrites: boolean;
   /** Returns the renewal schedule for the most recently acquired Lease object. */
   lockRenewal(): Renewal;
   /**
@@ -62,6 +65,7 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
    * depose each other forever.
    */
   let replacesPredecessor = replication !== undefined;
+  const onlyWrites = isBuiltinElection(name) && !options.endsTermOnExpiry;
 
   const stretch = createLeaseStretch(ttlSeconds);
   /**
@@ -107,6 +111,7 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
 
   return {
     lock,
+    onlyWrites,
     lockRenewal: () => ({
       delayMs: () => untilSharedMoment(clock, (usualLockSeconds * 1000) / 2),
       deadlineMs: 0.9 * lockSeconds * 1000,
@@ -126,7 +131,9 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
         ]);
         replacesPredecessor = false;
         earlierLeases.clear();
-        session.renewWhileBusy(replication?.otherApiServers);
+        session.renewWhileBusy(replication?.otherApiServers, onlyWrites ? replication?.storeMember : undefined);
+        // A leader that gave up its lease would queue behind the standbys.
+        if (onlyWrites) session.awaitSlowResponses();
         return { ...result, session };
       } catch (error) {
         failed.abort();

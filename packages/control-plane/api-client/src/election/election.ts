@@ -5,6 +5,7 @@
 import { type Clock, type Logger, type Randomness, errorCodeOf, untilSharedMoment, repeat } from '@flotilla/base';
 import type { ApiClient } from '../client/client.ts';
 import { longLeaseSeconds } from '../renewal/backup-renewal.ts';
+import type { StoreMemberAccess } from '../renewal/renewal-order.ts';
 import { isForbidden, isNotFound, isUnauthorized } from '../transport/errors.ts';
 import type { Fence } from '../transport/transport.ts';
 
@@ -28,6 +29,8 @@ export interface Replication {
    * server runs in the same process as the leader and that process is busy.
    */
   readonly otherApiServers?: (() => readonly string[]) | undefined;
+  /** @internal The store member at which the scheduler and the controller manager renew their leases while busy. */
+  readonly storeMember?: StoreMemberAccess | undefined;
 }
 
 /**

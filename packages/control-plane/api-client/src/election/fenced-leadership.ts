@@ -9,7 +9,7 @@
  *   has led either.
  *
  * The term ends as soon as another leader is detected, and at the latest one lease duration after the interruption if
- * the leader has not won again.
+ * the leader has not won again. A built-in leader that still has its election key waits longer.
  */
 import type { Lease } from '@flotilla/api';
 import { errorMessageOf, poll } from '@flotilla/base';
@@ -136,7 +136,10 @@ async function regain(
   const { candidate, clock } = context;
   const giveUp = new AbortController();
   const signal = AbortSignal.any([stopped, giveUp.signal]);
-  const deadline = clock.after(previous.victory.session.requestedSeconds * 1000, () =>
+  // A leader that still has its key loses it by giving up, so it allows as much time as for a renewal of the Lease object.
+  const isPatient = keepsKey && candidate.onlyWrites;
+  const limitMs = isPatient ? candidate.lockRenewal().deadlineMs : previous.victory.session.requestedSeconds * 1000;
+  const deadline = clock.after(limitMs, () =>
     giveUp.abort(new Error('the election was not won again within one lease duration')),
   );
   const watching = untilRivalHoldsLock(context, signal).then(

@@ -2,7 +2,7 @@
  * Obtains a `flotilla.v1` lease and keeps it alive in the background, also across reconnects.
  *
  * To be safe, the holder considers the lease lost one TTL after it *sent* the last keep-alive that was acknowledged. A
- * broken connection does not by itself mean that the lease is lost.
+ * broken connection does not by itself mean that the lease is lost. See `awaitSlowResponses` for the exception.
  */
 import {
   type Clock,
@@ -15,6 +15,7 @@ import {
   repeat,
 } from '@flotilla/base';
 import { type BackupRenewal, startBackupRenewal } from '../renewal/backup-renewal.ts';
+import type { StoreMemberAccess } from '../renewal/renewal-order.ts';
 import type { ElectionService } from '../transport/election-service.ts';
 
 export interface LeaseSession {
@@ -28,7 +29,12 @@ export interface LeaseSession {
    * for a long lease, which outlasts such stalls.
    * @param otherServers returns the `host:port` of additional API servers that the thread may use
    */
-  renewWhileBusy(otherServers?: () => readonly string[]): void;
+  renewWhileBusy(otherServers?: () => readonly string[], storeMember?: StoreMemberAccess): void;
+  /**
+   * Counts the lease as lost only when the server says so, or after three TTLs without a response. A slow server renews
+   * a lease long before its response arrives. Only a holder that does nothing but fenced writes may rely on that.
+   */
+  awaitSlowResponses(): void;
   /**
    * Stops the keep-alives and revokes the lease (best effort), which deletes all keys that are attached to the lease.
    * Never rejects.
@@ -72,6 +78,7 @@ const reopenMs = 200;
  * extended because of the slowness is then given up.
  */
 const calmMs = 300_000;
+const slowResponseTtls = 3;
 /** Timeout for revoking the lease, in milliseconds. */
 export const revokeTimeoutMs = 1000;
 
@@ -80,7 +87,7 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
   const grantedMs = clock.monotonicMs();
   const { lease, ttlSeconds } = await elections.grant(options.ttlSeconds, { signal: options.signal });
   const ttlMs = ttlSeconds * 1000;
-  const trustedMs = options.endsEarly ? (ttlMs * 5) / 6 : ttlMs;
+  let trustedMs = options.endsEarly ? (ttlMs * 5) / 6 : ttlMs;
   const lost = new AbortController();
   const stop = new AbortController();
 
@@ -104,7 +111,7 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
   const ageMs = (): number => clock.monotonicMs() - renewedMs;
   const expireIn = (leftMs: number): Timer => clock.after(Math.max(0, leftMs), checkExpiry);
   const checkExpiry = (): void => {
-    const leftMs = trustedMs - (backup?.ageMs() ?? ttlMs);
+    const leftMs = trustedMs - (backup?.ageMs() ?? ageMs());
     if (leftMs > 0) expiry = expireIn(leftMs);
     else lose('no keep-alive response within the TTL');
   };
@@ -149,15 +156,17 @@ export async function openLeaseSession(options: LeaseSessionOptions): Promise<Le
     lease,
     requestedSeconds: options.ttlSeconds,
     signal: lost.signal,
-    renewWhileBusy(otherServers = () => []) {
+    renewWhileBusy(otherServers = () => [], storeMember) {
       const { access } = elections;
       if (!access) return;
       const servers = () => {
         const usual = access();
         return [usual, ...otherServers().map((target) => ({ ...usual, target }))];
       };
-      backup = startBackupRenewal({ lease: { type: 'election', id: lease }, ttlMs, ageMs: ageMs(), servers, logger });
+      const renewed = { type: 'election', id: lease, storeMember } as const;
+      backup = startBackupRenewal({ lease: renewed, ttlMs, ageMs: ageMs(), servers, logger });
     },
+    awaitSlowResponses: () => void (trustedMs = slowResponseTtls * ttlMs),
     close: () => (closing ??= close()),
   };
 }

@@ -1,14 +1,24 @@
 /**
- * The API calls with which the renewal thread renews a lease. Each call opens a new connection, because these calls are
- * rare.
+ * The API calls with which the renewal thread renews a lease. Each call to an API server opens a new connection,
+ * because these calls are rare.
  */
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { starvationAnnotation } from '@flotilla/api/metadata-keys';
-import { connectService, flotillaLeaseService, fromId, openChannel, toSafeInteger } from '@flotilla/wire';
+import {
+  type Channel,
+  type ServiceClient,
+  connectService,
+  flotillaLeaseService,
+  fromId,
+  leaseService,
+  openChannel,
+  toSafeInteger,
+} from '@flotilla/wire';
 import type { GrpcAccess } from '../transport/election-service.ts';
 import { type ProcessorReport, formatStarvation } from './processor-time.ts';
-import type { RenewedLease } from './renewal-order.ts';
+import type { RenewedLease, StoreMemberAccess } from './renewal-order.ts';
 
 interface Call {
   readonly signal: AbortSignal;
@@ -21,34 +31,56 @@ interface Call {
 }
 
 /**
- * Renews a lease through one API server.
+ * Renews a lease. A store member is asked first, because on a starved machine an API server has seconds of other work
+ * queued. Otherwise all API servers are asked in parallel, because the usual one may run in this busy process.
  * @returns true if the lease was renewed, or false if it no longer exists and cannot be renewed
- * @throws Error if the request fails
+ * @throws AggregateError if every request fails
  */
-export function renewAt(server: GrpcAccess, lease: RenewedLease, call: Call): Promise<boolean> {
-  return lease.type === 'election' ? keepAlive(server, lease.id, call) : patchRenewTime(server, lease, call);
+export function renewLease(lease: RenewedLease, servers: readonly GrpcAccess[], call: Call): Promise<boolean> {
+  if (lease.type === 'object') return Promise.any(servers.map((server) => patchRenewTime(server, lease, call)));
+  const { id, storeMember } = lease;
+  const viaServers = () => Promise.any(servers.map((server) => keepAliveAtServer(server, id, call)));
+  return storeMember ? keepAliveAtStore(storeMember, id, call).catch(viaServers) : viaServers();
 }
 
-async function keepAlive(
-  { target, tls, metadata }: GrpcAccess,
-  id: bigint,
-  { signal, timeoutMs }: Call,
-): Promise<boolean> {
-  const channel = openChannel({ target, engine: 'builtin', ...(tls && { tls }) });
-  async function* oneRequest() {
-    yield { ID: fromId(id) };
-  }
+/** The connection to the store member stays open, because a TLS handshake takes a starved machine seconds. */
+let storeChannel: Channel | undefined;
+
+async function keepAliveAtStore({ target, files }: StoreMemberAccess, id: bigint, call: Call): Promise<boolean> {
+  const readTls = () => ({ ca: readFileSync(files.ca), cert: readFileSync(files.cert), key: readFileSync(files.key) });
+  const channel = (storeChannel ??= openChannel({ target, engine: 'builtin', tls: readTls() }));
   try {
-    const answers = connectService(channel, flotillaLeaseService).LeaseKeepAlive(oneRequest(), {
-      signal,
-      timeoutMs,
-      metadata,
-    });
-    for await (const { TTL } of answers) return toSafeInteger(TTL) > 0;
-    throw new Error(`${target} ended the call without a response`);
+    return await keepAlive(connectService(channel, leaseService), id, { ...call, metadata: { hasleader: 'true' } });
+  } catch (error) {
+    // The next call reads the certificates again, which may have been renewed.
+    if (storeChannel === channel && !channel.calls.isReady) {
+      storeChannel = undefined;
+      channel.close();
+    }
+    throw error;
+  }
+}
+
+async function keepAliveAtServer({ target, tls, metadata }: GrpcAccess, id: bigint, call: Call): Promise<boolean> {
+  const channel = openChannel({ target, engine: 'builtin', ...(tls && { tls }) });
+  try {
+    return await keepAlive(connectService(channel, flotillaLeaseService), id, { ...call, metadata });
   } finally {
     channel.close();
   }
+}
+
+async function keepAlive(
+  service: Pick<ServiceClient<typeof leaseService>, 'LeaseKeepAlive'>,
+  id: bigint,
+  { signal, timeoutMs, metadata }: Call & Pick<GrpcAccess, 'metadata'>,
+): Promise<boolean> {
+  async function* oneRequest() {
+    yield { ID: fromId(id) };
+  }
+  const answers = service.LeaseKeepAlive(oneRequest(), { signal, timeoutMs, metadata });
+  for await (const { TTL } of answers) return toSafeInteger(TTL) > 0;
+  throw new Error('the server ended the call without a response');
 }
 
 /**

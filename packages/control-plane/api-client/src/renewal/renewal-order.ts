@@ -7,9 +7,15 @@ import type { GrpcAccess } from '../transport/election-service.ts';
  */
 type RenewalTimes = BigInt64Array;
 
+/** The store member on this machine, as `host:port`, with the paths of the PEM files that its clients need. */
+export interface StoreMemberAccess {
+  readonly target: string;
+  readonly files: Readonly<Record<'ca' | 'cert' | 'key', string>>;
+}
+
 /** The lease to renew: either a leader's `flotilla.v1` lease, or a node's Lease object. */
 export type RenewedLease =
-  | { readonly type: 'election'; readonly id: bigint }
+  | { readonly type: 'election'; readonly id: bigint; readonly storeMember?: StoreMemberAccess | undefined }
   | { readonly type: 'object'; readonly namespace: string; readonly name: string; readonly fieldManager: string };
 
 export interface LeaseToRenew {

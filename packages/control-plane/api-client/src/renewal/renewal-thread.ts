@@ -10,7 +10,7 @@
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { type NextRound, errorMessageOf, systemClock as clock, watchProgress, repeat } from '@flotilla/base';
 import { type ProcessorMeter, startProcessorMeter } from './processor-time.ts';
-import { renewAt } from './renewal-calls.ts';
+import { renewLease } from './renewal-calls.ts';
 import { type LeaseToRenew, type RenewalOrder, msSinceRenewal, recordRenewal } from './renewal-order.ts';
 
 /**
@@ -32,7 +32,10 @@ parent.on('message', (order: RenewalOrder) => {
   const isNew = !leases.has(order.key);
   leases.set(order.key, order);
   if (order.lease.type === 'object') meter ??= startProcessorMeter(clock);
-  if (isNew) void lookAfter(order.key);
+  if (!isNew) return;
+  // A first renewal connects to the store member before that is urgent.
+  if (order.lease.type === 'election' && order.lease.storeMember) void renew(order);
+  void lookAfter(order.key);
 });
 
 function lookAfter(key: number): Promise<void> {
@@ -46,13 +49,12 @@ function lookAfter(key: number): Promise<void> {
   return repeat(check, { clock, periodMs: recheckMs });
 }
 
-/** Sends the renewal to all API servers in parallel, because the usual API server may run in the same busy process. */
 async function renew({ key, lease, ttlMs, times, servers }: LeaseToRenew): Promise<void> {
   const sentMs = clock.monotonicMs();
   const done = new AbortController();
   try {
     const call = { signal: done.signal, timeoutMs: ttlMs, processor: meter?.read() };
-    const isAlive = await Promise.any(servers.map((server) => renewAt(server, lease, call)));
+    const isAlive = await renewLease(lease, servers, call);
     if (isAlive) recordRenewal(times, 'worker', clock.monotonicMs() - sentMs);
     else leases.delete(key);
   } catch (error) {
