@@ -8,10 +8,7 @@ import type { ApiClient } from '@flotilla/api-client';
 import { findLeadingServer, leadStore } from '#e2e/machines/failover.js';
 import { type Machine, adminClient, eventually, isReady } from '#e2e/machines/machines.js';
 import { bindNewPod, startServers, untilAllCampaign } from '#e2e/failover/silent-server.js';
-import { hostsMissing, openHosts } from '#support/hosts/hosts.js';
-import { withScope } from '#support/scope.js';
-import type { Benchmark } from './benchmark.ts';
-import { Samples } from './samples.ts';
+import { benchmarkOnHosts } from './on-hosts.ts';
 
 /** Makes a server silent, and returns a function that brings it back. */
 type Fault = (victim: Machine) => Promise<() => Promise<void> | void>;
@@ -32,49 +29,38 @@ const faults: Readonly<Record<string, Fault>> = {
 /** How long the cluster is left alone before each fault. */
 const settleMs = 30_000;
 
-export const benchmark: Benchmark = {
-  runs: 10,
-  async run({ runs, scale = 1, say }) {
-    const missing = hostsMissing();
-    if (missing !== false) {
-      say(`skipped: ${missing}`);
-      return [];
-    }
-    const samples = new Samples();
-    await withScope(async (scope) => {
-      const hosts = await openHosts(scope);
-      const servers = await startServers(hosts);
-      let api = await adminClient(hosts, servers[0]);
-      for (const [index, [what, fault]] of Object.entries(faults).entries()) {
-        for (let run = 0; run < runs; run++) {
-          await untilAllCampaign(servers);
-          const victim = await findLeadingServer({ api, servers });
-          const [survivor = victim] = servers.filter((server) => server !== victim);
-          api = await adminClient(hosts, survivor);
-          await leadStore(run % 2 === 0 ? victim : survivor);
-          await delay(settleMs * scale);
-          const before = await readyTimes(api, victim);
-          const name = `web-${index}-${run}`;
-          const startMs = performance.now();
-          const heal = await fault(victim);
-          await bindNewPod(api, name);
-          const seconds = (performance.now() - startMs) / 1000;
-          await heal();
-          await api.resource(deployments).delete({ namespace: 'default', name });
-          const changed = (await readyTimes(api, victim)).filter((line) => !before.includes(line)).length;
+export const benchmark = benchmarkOnHosts(10, async ({ runs, scale, say, samples, withHosts }) => {
+  await withHosts(async (hosts) => {
+    const servers = await startServers(hosts);
+    let api = await adminClient(hosts, servers[0]);
+    for (const [index, [what, fault]] of Object.entries(faults).entries()) {
+      for (let run = 0; run < runs; run++) {
+        await untilAllCampaign(servers);
+        const victim = await findLeadingServer({ api, servers });
+        const [survivor = victim] = servers.filter((server) => server !== victim);
+        api = await adminClient(hosts, survivor);
+        await leadStore(run % 2 === 0 ? victim : survivor);
+        await delay(settleMs * scale);
+        const before = await readyTimes(api, victim);
+        const name = `web-${index}-${run}`;
+        const startMs = performance.now();
+        const heal = await fault(victim);
+        await bindNewPod(api, name);
+        const seconds = (performance.now() - startMs) / 1000;
+        await heal();
+        await api.resource(deployments).delete({ namespace: 'default', name });
+        const changed = (await readyTimes(api, victim)).filter((line) => !before.includes(line)).length;
 
-          const row = { side: 'flotilla', name: `${what}: until a new pod is bound`, unit: 's' } as const;
-          samples.add({ ...row, goal: { of: 'median', is: 'at most', bound: 3 } }, seconds);
-          samples.add({ ...row, name: `${row.name}, at worst`, goal: { of: 'max', is: 'at most', bound: 5 } }, seconds);
-          const none = { side: 'flotilla', unit: 'times', goal: { of: 'max', is: 'at most', bound: 0 } } as const;
-          samples.add({ ...none, name: `${what}: healthy nodes that became NotReady` }, changed);
-          say(`${what}: ${seconds.toFixed(2)} s`);
-        }
+        const row = { side: 'flotilla', name: `${what}: until a new pod is bound`, unit: 's' } as const;
+        samples.add({ ...row, goal: { of: 'median', is: 'at most', bound: 3 } }, seconds);
+        samples.add({ ...row, name: `${row.name}, at worst`, goal: { of: 'max', is: 'at most', bound: 5 } }, seconds);
+        const none = { side: 'flotilla', unit: 'times', goal: { of: 'max', is: 'at most', bound: 0 } } as const;
+        samples.add({ ...none, name: `${what}: healthy nodes that became NotReady` }, changed);
+        say(`${what}: ${seconds.toFixed(2)} s`);
       }
-    });
-    return samples.rows();
-  },
-};
+    }
+  });
+});
 
 /** Waits until the nodes other than the victim's are Ready, and returns since when each has been. */
 async function readyTimes(api: ApiClient, victim: Machine): Promise<readonly string[]> {

@@ -27,12 +27,11 @@ import {
   startMachine,
 } from '#e2e/machines/machines.js';
 import { kubectlOn, podsOn, webObjects } from '#e2e/machines/web-workload.js';
-import { withScope } from '#support/scope.js';
 import type { Host } from '#support/hosts/host.js';
-import { type Hosts, hostsMissing, openHosts } from '#support/hosts/hosts.js';
-import type { Benchmark, Row } from './benchmark.ts';
+import type { Hosts } from '#support/hosts/hosts.js';
+import type { Row } from './benchmark.ts';
+import { benchmarkOnHosts } from './on-hosts.ts';
 import { memoryOfRunning } from './proc.ts';
-import { Samples } from './samples.ts';
 
 const settleMs = 60_000;
 /**
@@ -44,32 +43,22 @@ const measuredMs = 60_000;
 /** Records one sample for a result row whose goal is "at most `bound`". */
 type Note = (row: Pick<Row, 'name' | 'unit' | 'published'> & { readonly bound: number }, sample: number) => void;
 
-export const benchmark: Benchmark = {
-  runs: 3,
-  async run({ runs, scale = 1, say }) {
-    const missing = hostsMissing();
-    if (missing !== false) {
-      say(`skipped: ${missing}`);
-      return [];
-    }
-    const samples = new Samples();
-    const note: Note = ({ bound, ...row }, sample) => {
-      samples.add(
-        { ...row, side: 'flotilla', goal: { of: bound === 0 ? 'max' : 'median', is: 'at most', bound } },
-        sample,
-      );
-      say(`${row.name}: ${sample.toFixed(1)} ${row.unit}`);
-    };
-    for (let run = 0; run < runs; run++) {
-      await withScope(async (scope) => {
-        const cluster = await measureStart(await openHosts(scope), note);
-        await measureRest(cluster, scale, note);
-        await measureFaults(cluster, note);
-      });
-    }
-    return samples.rows();
-  },
-};
+export const benchmark = benchmarkOnHosts(3, async ({ runs, scale, say, samples, withHosts }) => {
+  const note: Note = ({ bound, ...row }, sample) => {
+    samples.add(
+      { ...row, side: 'flotilla', goal: { of: bound === 0 ? 'max' : 'median', is: 'at most', bound } },
+      sample,
+    );
+    say(`${row.name}: ${sample.toFixed(1)} ${row.unit}`);
+  };
+  for (let run = 0; run < runs; run++) {
+    await withHosts(async (hosts) => {
+      const cluster = await measureStart(hosts, note);
+      await measureRest(cluster, scale, note);
+      await measureFaults(cluster, note);
+    });
+  }
+});
 
 /**
  * Starts a cluster of three servers and records how long that takes. It then joins a worker, which is not included in

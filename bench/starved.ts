@@ -12,7 +12,7 @@ import { missingTools } from '#support/tools.js';
 import type { Benchmark, Goal, Row } from './benchmark.ts';
 import { etcd, flotillaStore } from './members.ts';
 import { Samples } from './samples.ts';
-import { connectLean } from './store/load/lean-client.ts';
+import { openFlood } from './store/load/flood.ts';
 import { paths, putFrame } from './store/load/messages.ts';
 import { type Side, findLeader, startSide } from './store/sides.ts';
 
@@ -58,42 +58,62 @@ const besideBusyLoops =
   };
 
 const overloaded: Load = async (scope, side, scale) => {
-  const connection = await connectLean((await findLeader(side)).endpoint);
-  scope.teardown(() => connection.close());
-  const frame = putFrame({ key: 'overload', value });
-  const puts = { sent: 0, ended: 0, done: 0 };
-  const end = (ok: boolean): void => {
-    puts.ended++;
-    if (ok) puts.done++;
-  };
+  const { endpoint } = await findLeader(side);
+  const flood = await openFlood(endpoint, paths.put, putFrame({ key: 'overload', value }));
+  const bystander = createEtcdClient({ endpoints: [endpoint] });
+  scope.teardown(() => flood.close());
+  scope.teardown(() => bystander.close());
+  const { counts } = flood;
   /** Sends as many puts as `due` asks for, and returns the rate of the successful ones. */
-  const offer = async (seconds: number, due: (elapsedSeconds: number, sent: number) => number): Promise<number> => {
-    const [startMs, before] = [performance.now(), { ...puts }];
-    for (let elapsed = 0; elapsed < seconds; elapsed = (performance.now() - startMs) / 1000) {
-      for (let left = due(elapsed, puts.sent - before.sent); left > 0; left--, puts.sent++) {
-        connection.open(paths.put, frame, { message: () => undefined, end }, true);
-      }
+  const offer = async (seconds: number, due: (elapsedSeconds: number, offered: number) => number): Promise<number> => {
+    const [startMs, before] = [performance.now(), { ...counts }];
+    let elapsed = 0;
+    for (; elapsed < seconds; elapsed = (performance.now() - startMs) / 1000) {
+      flood.offer(due(elapsed, counts.offered - before.offered));
       await delay(1);
     }
-    return (puts.done - before.done) / seconds;
+    return (counts.succeeded - before.succeeded) / elapsed;
   };
-  const saturate = (): number => 2000 - (puts.sent - puts.ended);
+  const saturate = (): number => 2000 - (counts.offered - counts.ended);
   await offer(5 * scale, saturate);
   const best = await offer(5 * scale, saturate);
-  const kept = await offer(10 * scale, (elapsed, sent) => 3 * best * elapsed - sent);
+  const [kept, renewalMs] = await Promise.all([
+    offer(10 * scale, (elapsed, offered) => 3 * best * elapsed - offered),
+    renewLeases(bystander, 10 * scale),
+  ]);
   const endedMs = performance.now();
-  await until('every put has ended', () => puts.ended === puts.sent);
+  await until('every put has ended', () => counts.ended === counts.offered);
+  const within = (bound: number) => ({ unit: 'ms', goal: { of: 'median', is: 'at most', bound } }) as const;
   return [
+    [{ name: 'overload: best rate', unit: '/s' }, best],
     [
       { name: 'overload: rate kept', unit: '%', goal: { of: 'median', is: 'at least', bound: 80 } },
       (100 * kept) / best,
     ],
-    [
-      { name: 'overload: last response', unit: 'ms', goal: { of: 'median', is: 'at most', bound: 2000 } },
-      performance.now() - endedMs,
-    ],
+    [{ name: 'overload: slowest refusal', ...within(2000) }, flood.longestRefusalMs],
+    [{ name: 'overload: slowest renewal of a lease or a Lease object', ...within(2000) }, renewalMs],
+    [{ name: 'overload: last response', ...within(2000) }, performance.now() - endedMs],
   ];
 };
+
+/** Renews a lease and writes a Lease object as an API server does, and returns the longest time that this took. */
+async function renewLeases({ kv, lease }: EtcdClient, seconds: number): Promise<number> {
+  const endMs = performance.now() + 1000 * (seconds - 1);
+  const { id } = await lease.grant({ ttlSeconds: 5 });
+  const key = '/registry/leases/kube-node-lease/bench';
+  let [longestMs, revision] = [0, 0];
+  for (; performance.now() < endMs; await delay(200)) {
+    const sentMs = performance.now();
+    const compare = [{ key, target: 'modRevision', result: 'equal', operand: revision }] as const;
+    const [{ header }, { ttlSeconds }] = await Promise.all([
+      kv.txn({ compare, success: [{ type: 'put', key, value }] }),
+      lease.keepAliveOnce(id),
+    ]);
+    if (ttlSeconds === 0) throw new Error('a lease has expired during the overload');
+    [longestMs, revision] = [Math.max(longestMs, performance.now() - sentMs), header.revision];
+  }
+  return longestMs;
+}
 
 export const benchmark: Benchmark = {
   runs: 3,
