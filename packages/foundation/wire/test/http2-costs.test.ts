@@ -19,6 +19,7 @@ import {
   watchService,
 } from '@flotilla/wire';
 import { sampled } from '@flotilla/base/test/support/test-run';
+import { ReadSlice } from '../dist/http2/read-slice.js';
 import { Http2Stream } from '../dist/http2/stream.js';
 import { compressedHealthAnswer, floodsOfServers, hpackBomb, serveHostileAnswer } from './support/hostile-server.ts';
 import {
@@ -274,4 +275,14 @@ t.test('a call that is refused early is counted, but neither decoded nor handled
   ];
   await deliver(connection, [preface, settings(), ...put(1, 0xff), ...put(3)]);
   t.strictSame(statuses, [StatusCode.UNAVAILABLE, StatusCode.OK]);
+});
+
+t.test('a slow server reads until it has 256 KiB, but for at most six slices', async (t) => {
+  const chunksRead = (durationMs: number): number => {
+    const slice = new ReadSlice(25);
+    let count = 1;
+    while (!slice.spend({ durationMs, bytes: 64 * 1024 }, () => undefined)) count++;
+    return count;
+  };
+  t.strictSame([1, 25, 75].map(chunksRead), [25, 4, 2]);
 });

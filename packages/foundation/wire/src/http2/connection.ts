@@ -197,7 +197,8 @@ export class ServerConnection<Route> implements FrameTaker {
       const at = this.#prefaceBytes < clientPreface.length ? this.#readPreface(chunk) : 0;
       this.#reader.read(at === 0 ? chunk : chunk.subarray(at));
       this.#requests.account(chunk.length);
-      if (slice?.spend(performance.now() - beganMs, this.#readOn) === true) this.#socket.pause();
+      if (slice?.spend({ durationMs: performance.now() - beganMs, bytes: chunk.length }, this.#readOn) === true)
+        this.#socket.pause();
     } catch (error) {
       this.#fail(error);
     }

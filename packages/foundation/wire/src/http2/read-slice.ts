@@ -8,10 +8,18 @@ import { atIterationEnd } from '@flotilla/base';
 /** A smaller chunk has emptied its socket, and is not timed. This is the size of a TLS record. */
 export const fullChunkBytes = 16 * 1024;
 
+/**
+ * A slow server reads for up to `maxSlices` times as long, until it has read this much. Otherwise a flood would stay in
+ * the sockets, where the server can neither count nor refuse it.
+ */
+const minBytes = 256 * 1024;
+const maxSlices = 6;
+
 export class ReadSlice {
   readonly #sliceMs: number;
   /** The time that this iteration has spent on full chunks, or undefined if its end is not awaited. */
   #spentMs: number | undefined;
+  #readBytes = 0;
   /** The time since which every iteration has used up its slice. */
   #backlogSinceMs: number | undefined;
   readonly #waiting = new Set<() => void>();
@@ -29,15 +37,17 @@ export class ReadSlice {
    * Records the time that a connection has spent on a full chunk. Returns true if the connection should pause. `resume`
    * is then called at the end of the iteration.
    */
-  spend(durationMs: number, resume: () => void): boolean {
+  spend({ durationMs, bytes }: { readonly durationMs: number; readonly bytes: number }, resume: () => void): boolean {
     if (this.#spentMs === undefined) atIterationEnd(this.#end);
     this.#spentMs = (this.#spentMs ?? 0) + durationMs;
-    if (this.#spentMs < this.#sliceMs) return false;
+    this.#readBytes += bytes;
+    if (this.#spentMs < this.#sliceMs * (this.#readBytes < minBytes ? maxSlices : 1)) return false;
     this.#waiting.add(resume);
     return true;
   }
 
   readonly #end = (): void => {
+    this.#readBytes = 0;
     if (this.#waiting.size === 0) {
       this.#spentMs = this.#backlogSinceMs = undefined;
       return;
