@@ -29,6 +29,11 @@ void t.test(
   { skip: unlessFullSize },
   (t) => testSlowMachines(t, { slowSyncs: true, joins: ['server', 'server'] }),
 );
+void t.test(
+  'five machines that share a quarter of a core form a cluster and finish a rollout',
+  { skip: unlessFullSize },
+  (t) => testSlowMachines(t, { cores: 0.25, joins: ['server', 'server', 'worker', 'worker'] }),
+);
 void t.test('flotilla up and a rollout succeed with 5 % of a core', { skip: unlessFullSize }, (t) =>
   testSlowUp(t, { cores: 0.05 }, '--nodes=2'),
 );

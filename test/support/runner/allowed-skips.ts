@@ -171,6 +171,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'e2e/failover/slow-set-up.long.test.ts': [
         'flotilla init, joining a worker and a rollout all succeed when the CPU is limited to 5 % of a core',
         'flotilla init, joining two more servers and a rollout all succeed when each disk sync takes 500 ms',
+        'five machines that share a quarter of a core form a cluster and finish a rollout',
         'flotilla up and a rollout succeed with 5 % of a core',
         'flotilla up and a rollout succeed with 500 ms disk syncs',
       ],
