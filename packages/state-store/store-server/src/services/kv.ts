@@ -74,12 +74,6 @@ export function kvHandlers(member: Member, shedder: LoadShedder = shedsNothing):
     return response;
   }
 
-  function rejectCostlyCompares(request: etcdserverpb.TxnRequest): void {
-    if (member.machine.store.countComparedKeys(request, maxComparedKeys) <= maxComparedKeys) return;
-    const text = `etcdserver: the compares of a txn that writes may cover ${maxComparedKeys} keys, or a tenth as many values`;
-    throw new RpcError(StatusCode.INVALID_ARGUMENT, text);
-  }
-
   return {
     async Range(request, context) {
       requireLeader(member, context);
@@ -117,7 +111,7 @@ export function kvHandlers(member: Member, shedder: LoadShedder = shedsNothing):
       reject(checkTxn(request, maxTxnOps));
       if (!isReadOnlyTxn(request)) {
         return await shedder.admit(request, () => {
-          rejectCostlyCompares(request);
+          rejectCostlyCompares(member, request);
           return write('txn', context);
         });
       }
@@ -142,6 +136,12 @@ export function kvHandlers(member: Member, shedder: LoadShedder = shedsNothing):
       return { header: header(compacted.revision) };
     },
   };
+}
+
+function rejectCostlyCompares(member: Member, request: etcdserverpb.TxnRequest): void {
+  if (member.machine.store.countComparedKeys(request, maxComparedKeys) <= maxComparedKeys) return;
+  const text = `etcdserver: the compares of a txn that writes may cover ${maxComparedKeys} keys, or a tenth as many values`;
+  throw new RpcError(StatusCode.INVALID_ARGUMENT, text);
 }
 
 function reject(error: StoreError | undefined): void {
