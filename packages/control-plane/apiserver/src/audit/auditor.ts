@@ -74,8 +74,10 @@ export function createAuditor(policy: AuditPolicy, log: AuditLog, clock: Clock):
       let requestObject: unknown;
       let responseObject: unknown;
       let isComplete = false;
-      const write = (stage: AuditStage, responseStatus?: object): Promise<void> | undefined => {
-        if (omitStages.includes(stage)) return undefined;
+      /** Resolves when each event of the request so far is written, or its loss is logged. */
+      let written: Promise<void> | undefined;
+      const write = (stage: AuditStage, responseStatus?: object): void => {
+        if (omitStages.includes(stage)) return;
         const event = {
           ...about,
           stage,
@@ -88,16 +90,12 @@ export function createAuditor(policy: AuditPolicy, log: AuditLog, clock: Clock):
           stageTimestamp: microTimestamp(clock.wallMs()),
           ...(Object.keys(annotations).length > 0 && { annotations }),
         };
-        try {
-          return log.write(`${stringifyExactJson(event)}\n`);
-        } catch (error) {
-          log.reportLoss(errorMessageOf(error));
-          return undefined;
-        }
+        const pending = writeEvent(log, event);
+        if (pending) written = written?.then(() => pending) ?? pending;
       };
       const shown = (object: unknown): unknown => (omitManagedFields ? withoutManagedFields(object) : object);
 
-      let written = call.user && write('RequestReceived');
+      if (call.user) write('RequestReceived');
       return {
         id: about.auditID,
         impersonated: (user) => void (impersonatedUser = userInfo(user)),
@@ -114,7 +112,7 @@ export function createAuditor(policy: AuditPolicy, log: AuditLog, clock: Clock):
         answered(object) {
           if (level === 'RequestResponse') responseObject = shown(object());
         },
-        started: (code) => void write('ResponseStarted', { metadata: {}, code }),
+        started: (code) => write('ResponseStarted', { metadata: {}, code }),
         complete(code, failure) {
           if (isComplete) return written;
           isComplete = true;
@@ -122,14 +120,21 @@ export function createAuditor(policy: AuditPolicy, log: AuditLog, clock: Clock):
           const { status, message, reason } = failure ?? {};
           // As in Kubernetes, a failed authentication has one event, at the stage ResponseStarted.
           const stage = call.user ? 'ResponseComplete' : 'ResponseStarted';
-          // A policy may omit this stage, and the response then waits for the first event.
-          written = write(stage, { metadata: {}, ...(failure && { status, message, reason }), code }) ?? written;
+          write(stage, { metadata: {}, ...(failure && { status, message, reason }), code });
           return written;
         },
       };
     },
     close: () => log.close(),
   };
+}
+
+function writeEvent(log: AuditLog, event: object): Promise<void> | undefined {
+  try {
+    return log.write(`${stringifyExactJson(event)}\n`);
+  } catch (error) {
+    return log.reportLoss(errorMessageOf(error));
+  }
 }
 
 function requestPart({ user, attributes, apiVersion, uri, sourceIp, userAgent }: AuditedCall): object {

@@ -1,6 +1,6 @@
 /**
  * Writes the audit log, with one line for each event. An event is either written, or its loss is logged and counted. A
- * response waits for that, so a kill after the response can't lose its event.
+ * response waits for that, so a kill after the response can't lose its event unnoticed.
  *
  * Each process of an API server appends its own events to the file, so that none depends on another's health. The
  * primary is the log's _owner_: it alone rotates the file, and it alone writes to a pipe, where lines could interleave.
@@ -26,6 +26,7 @@ import {
 } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
 import { type AuditLogOptions, setAside, tidyBackups } from './rotation.ts';
+import { endsInTornLine } from './torn-line.ts';
 
 export interface AuditLogOwner {
   /** Resolves when the line is written to the log's pipe, or its loss is reported. */
@@ -36,10 +37,10 @@ export interface AuditLogOwner {
 }
 
 export interface AuditLog extends AuditLogOwner {
-  /** A file is written at once. For a pipe, it returns a promise that resolves when the event is written or lost. */
+  /** Returns a promise unless the event is already written, or its loss logged. The promise never rejects. */
   write(line: string): Promise<void> | undefined;
-  /** Logs and counts the loss of one event. */
-  reportLoss(reason: string): void;
+  /** Logs and counts the loss of one event. Returns a promise unless the loss is already logged. */
+  reportLoss(reason: string): Promise<void> | undefined;
   /** Waits for the events that a pipe has not yet taken, and for a rotation. */
   close(): Promise<void>;
 }
@@ -56,8 +57,10 @@ export interface AuditLogContext {
 
 /** Maximum size of the events that wait for the reader of a pipe. Further events are dropped. */
 const waitingMaxBytes = 64 * 1024 * 1024;
-/** After a loss or a failed rotation, the next one is logged no sooner than this. */
-const quietMs = 1_000;
+/** Minimum time between two log entries about losses. It is short, because responses wait for the next entry. */
+const lossBatchMs = 100;
+/** A failed rotation is retried no sooner than this. */
+const rotationRetryMs = 1_000;
 /** The events that wait this long for a named pipe to get a reader are lost. */
 const readerWaitMs = 1_000;
 /** The events that wait this long for a slow reader are lost, so that a stuck reader does not stop the server. */
@@ -91,11 +94,11 @@ export function openAuditLog(options: AuditLogOptions, context: AuditLogContext)
   const pipe = isPipe(options.path) ? new LogPipe(options.path, context) : undefined;
   const losses = createLossLog(context);
   const countLoss = (): void => (owner ? owner.countLoss() : failed.add());
-  const reportLoss = (reason: string): void => {
+  const reportLoss = (reason: string): Promise<void> | undefined => {
     countLoss();
-    losses.add(reason);
+    return losses.add(reason);
   };
-  const onError = (error: unknown): void => reportLoss(errorMessageOf(error));
+  const onError = (error: unknown): Promise<void> | undefined => reportLoss(errorMessageOf(error));
   return {
     write(line) {
       generated.add();
@@ -103,7 +106,7 @@ export function openAuditLog(options: AuditLogOptions, context: AuditLogContext)
       try {
         file.append(line);
       } catch (error) {
-        onError(error);
+        return onError(error);
       }
       return undefined;
     },
@@ -118,24 +121,35 @@ export function openAuditLog(options: AuditLogOptions, context: AuditLogContext)
   };
 }
 
-/** Logs a loss at once, and sums up those that follow within `quietMs`. */
-function createLossLog({ clock, logger }: AuditLogContext): { add(reason: string): void; close(): void } {
+interface LossLog {
+  /** Returns a promise unless the loss is already logged. */
+  add(reason: string): Promise<void> | undefined;
+  close(): void;
+}
+
+/** Logs a loss at once, and sums up those that follow within `lossBatchMs`. */
+function createLossLog({ clock, logger }: AuditLogContext): LossLog {
   const unlogged = new Map<string, number>();
+  const waiting: (() => void)[] = [];
   let quiet: Timer | undefined;
+  let isClosed = false;
   const log = (): void => {
-    quiet = unlogged.size > 0 ? clock.after(quietMs, log, { unref: true }) : undefined;
+    quiet = unlogged.size > 0 && !isClosed ? clock.after(lossBatchMs, log, { unref: true }) : undefined;
     for (const [reason, events] of unlogged) logger.error('audit events were lost', { events, reason });
     unlogged.clear();
+    for (const resolve of waiting.splice(0)) resolve();
   };
   return {
     add(reason) {
       unlogged.set(reason, (unlogged.get(reason) ?? 0) + 1);
-      if (!quiet) log();
+      if (quiet) return new Promise((resolve) => void waiting.push(resolve));
+      log();
+      return undefined;
     },
     close() {
+      isClosed = true;
       quiet?.cancel();
       log();
-      quiet?.cancel();
     },
   };
 }
@@ -147,6 +161,8 @@ class LogFile {
   readonly #backupsLock = createLock();
   #nextRotationMs = -Infinity;
   #isOwnerAsked = false;
+  /** True if this process's last write was complete. It decides only if the file can't be read. */
+  #hasEndedLine = false;
 
   constructor(options: AuditLogOptions, context: AuditLogContext) {
     this.#options = options;
@@ -155,14 +171,12 @@ class LogFile {
 
   append(line: string, { mayRotate = true } = {}): void {
     const { path, maxSizeBytes } = this.#options;
-    const bytes = Buffer.from(line);
     const descriptor = openFile(path);
     try {
       const { size } = fstatSync(descriptor);
-      const isFull = maxSizeBytes > 0 && size > 0 && size + bytes.length > maxSizeBytes;
+      const isFull = maxSizeBytes > 0 && size > 0 && size + Buffer.byteLength(line) > maxSizeBytes;
       if (isFull && mayRotate && !this.#context.owner && this.#rotate()) return this.append(line, { mayRotate: false });
-      // A line takes one system call unless the disk is full, so another process's line can't land inside it.
-      for (let offset = 0; offset < bytes.length;) offset += writeSync(descriptor, bytes, offset);
+      if (line !== '') this.#writeLine(descriptor, line);
       if (isFull) this.#askOwnerToRotate();
       if (fstatSync(descriptor).nlink === 0) throw new Error(`${path} was removed during the write`);
     } finally {
@@ -172,6 +186,16 @@ class LogFile {
 
   close(): Promise<void> {
     return this.#backupsLock(() => undefined);
+  }
+
+  #writeLine(descriptor: number, line: string): void {
+    // Each event checks the file's end, because another process may have torn a line.
+    const isTorn = endsInTornLine(this.#options.path, descriptor) ?? !this.#hasEndedLine;
+    const bytes = Buffer.from(isTorn ? `\n${line}` : line);
+    this.#hasEndedLine = false;
+    // A line takes one system call unless the disk is full, so another process's line can't land inside it.
+    for (let offset = 0; offset < bytes.length;) offset += writeSync(descriptor, bytes, offset);
+    this.#hasEndedLine = true;
   }
 
   #askOwnerToRotate(): void {
@@ -193,7 +217,7 @@ class LogFile {
       this.#backupsLock(() => tidyBackups(this.#options, { aside, nowMs, awaitWriters })).catch(onError);
       return true;
     } catch (error) {
-      this.#nextRotationMs = clock.monotonicMs() + quietMs;
+      this.#nextRotationMs = clock.monotonicMs() + rotationRetryMs;
       onError(error);
       return false;
     }
@@ -214,6 +238,8 @@ class LogPipe {
   /** When the stream got the line that it is writing. Infinity if it is idle. */
   #busySinceMs = Infinity;
   #stream: Writable | Promise<Writable> | undefined;
+  /** Precedes the first line after a named pipe is opened, because its last writer may have left half a line. */
+  #separator = '';
 
   constructor(path: string, { owner, clock }: AuditLogContext) {
     this.#path = path;
@@ -256,7 +282,9 @@ class LogPipe {
   async #writeLine(stream: Writable, line: string | undefined): Promise<void> {
     if (line === undefined) return;
     this.#busySinceMs = this.#clock.monotonicMs();
-    const error = await new Promise<Error | null | undefined>((resolve) => stream.write(line, resolve));
+    const text = this.#separator + line;
+    this.#separator = '';
+    const error = await new Promise<Error | null | undefined>((resolve) => stream.write(text, resolve));
     this.#busySinceMs = Infinity;
     if (error) throw error;
   }
@@ -270,6 +298,7 @@ class LogPipe {
     try {
       const openPipe = (): number => openSync(this.#path, constants.O_WRONLY | constants.O_NONBLOCK);
       const fd = await retry(openPipe, { clock: this.#clock, backoff: 50, timeoutMs: readerWaitMs });
+      if (this.#path !== '/dev/stdout') this.#separator = '\n';
       return (this.#stream = new Socket({ fd, readable: false }).on('error', forget));
     } catch (error) {
       forget();

@@ -159,7 +159,7 @@ export class Primary implements ProcessGroup {
 
   /** The requests that die with a worker get no final audit event. Their number is unknown, so they count as one. */
   #reportUnfinishedRequests({ number }: Worker): void {
-    this.#own?.auditLog?.reportLoss(`worker ${number} has died, perhaps with unfinished requests`);
+    void this.#own?.auditLog?.reportLoss(`worker ${number} has died, perhaps with unfinished requests`);
   }
 
   #add(): Worker {

@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import {
   constants,
+  appendFileSync,
   closeSync,
   openSync,
   readSync,
@@ -23,6 +24,7 @@ import { apiServerOptionTable, apiServerOptions } from '@flotilla/apiserver';
 import { createManualClock, parseOptions, silentLogger, systemClock, tolerate } from '@flotilla/base';
 import { Metrics } from '@flotilla/base/metrics';
 import { until } from '@flotilla/base/test/support/until';
+import { createAuditor } from '../../dist/audit/auditor.js';
 import { type AuditLog, openAuditLog } from '../../dist/audit/log-file.js';
 import { readAuditPolicy } from '../../dist/audit/policy.js';
 import { diskFiles } from '../../dist/config/file-source.js';
@@ -364,6 +366,46 @@ t.test('audit events whose write fails are logged and counted', async (t) => {
   ]);
 });
 
+t.test('a response waits until the loss of each of its events is logged', async (t) => {
+  const path = join(directory, 'blocked.log');
+  mkdirSync(path);
+  const { log, losses, clock } = openObservedLog(path);
+  const auditor = createAuditor(await readAuditPolicy(join(directory, 'all.yaml'), diskFiles), log, clock);
+  const attributes = { type: 'nonResource', verb: 'post', path: '/' } as const;
+  const user = { name: 'jane', groups: [] };
+  const call = { user, attributes, apiVersion: '', uri: '/', sourceIp: '', userAgent: '' };
+  const answer = async (request = auditor.begin(call)) => (await request?.complete(200), losses.length);
+  const bothLost = answer();
+  const request = auditor.begin(call);
+  rmSync(path, { recursive: true });
+  const firstLost = answer(request);
+  await setImmediate();
+  await clock.advance(100);
+  t.match(losses, [{ events: 1 }, { events: 2 }]);
+  t.same(await Promise.all([bothLost, firstLost]), [2, 2]);
+});
+
+t.test('an event starts a new line after a torn line in the file, and a clean file gets no empty line', async (t) => {
+  const path = join(directory, 'torn.log');
+  writeFileSync(path, 'to');
+  await openObservedLog(path).log.write('one\n');
+  const { log } = openObservedLog(path);
+  await log.write('two\n');
+  appendFileSync(path, 'rn');
+  await log.write('three\n');
+  t.equal(readFileSync(path, 'utf8'), 'to\none\ntwo\nrn\nthree\n');
+});
+
+t.test('the first event on a named pipe is not appended to the torn line of an earlier server', async (t) => {
+  const { path, read } = openFullPipe(t, 'torn-pipe');
+  read();
+  appendFileSync(path, 'torn');
+  const { log } = openObservedLog(path);
+  await Promise.all([log.write('one\n'), log.write('two\n')]);
+  await log.close();
+  t.equal(read(), 'torn\none\ntwo\n');
+});
+
 t.test("the primary counts a worker's lost audit events, so that the count outlives the worker", async (t) => {
   const primary = openObservedLog(directory);
   const worker = openObservedLog(directory, primary.log);
@@ -386,7 +428,7 @@ t.test('a named pipe gets the events of all processes, and those that overflow i
   void worker.write('one\n');
   await worker.close();
   await log.write('two\n');
-  t.equal(read(), 'one\ntwo\n');
+  t.equal(read(), '\none\ntwo\n');
   void log.write('x'.repeat(64 * 1024 * 1024 + 1));
   await log.close();
   t.same(losses, [{ events: 1, reason: 'the buffer is full' }]);
@@ -405,7 +447,7 @@ t.test('an event for a named pipe without a reader is counted as lost, and does 
   void log.write('two\n');
   await log.close();
   const buffer = Buffer.alloc(100);
-  t.equal(buffer.toString('utf8', 0, readSync(reader, buffer)), 'two\n', 'a later reader gets the later events');
+  t.equal(buffer.toString('utf8', 0, readSync(reader, buffer)), '\ntwo\n', 'a later reader gets the later events');
 });
 
 /** Creates a named pipe that is full. `read` makes room in it, and returns all the events that have arrived so far. */
@@ -447,7 +489,7 @@ t.test('a write is acknowledged only when a slow pipe has taken its audit event'
   for (const name of ['by-rest', 'by-grpc']) t.match(read(), new RegExp(`"ResponseComplete".*"${name}"`, 'u'));
 });
 
-t.test('the events that wait 5 s for a stuck reader are counted as lost, and later ones do not wait', async (t) => {
+t.test('the events that wait 5 s for a stuck reader are counted as lost, and later ones are dropped', async (t) => {
   const { path, read } = openFullPipe(t, 'stuck-pipe');
   const { log, losses, counts, clock } = openObservedLog(path);
   const worker = openObservedLog(path, log).log;
@@ -458,7 +500,10 @@ t.test('the events that wait 5 s for a stuck reader are counted as lost, and lat
   await clock.advance(1);
   await second;
   t.same(losses, [{ events: 1, reason: "the pipe's reader is too slow" }]);
-  await worker.write('three\n');
+  const third = worker.write('three\n')?.then(() => losses.length);
+  await setImmediate();
+  await clock.advance(100);
+  t.equal(await third, 2, 'the write resolves only when its loss is logged');
   t.same((await counts())[1], ['apiserver_audit_error_total', 2]);
   read();
   await first;
