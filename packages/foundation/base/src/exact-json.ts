@@ -94,15 +94,18 @@ export function stringifyExactJson(
 export function stringifyUnboundedJson(value: unknown): string | undefined {
   const text = stringifyExactJson(value) as string | undefined;
   if (text === undefined || !mayHaveLargeInteger(text)) return text;
-  return stringifyWithTokens(value, (part) => {
-    if (typeof part === 'bigint') return String(part);
-    const isLarge = typeof part === 'number' && Number.isInteger(part) && !Number.isSafeInteger(part);
-    return isLarge ? part.toExponential() : undefined;
-  });
+  return stringifyWithTokens(value, formatUnboundedNumber);
+}
+
+/** Returns the JSON of a bigint or of a number beyond 2^53, and otherwise undefined. */
+export function formatUnboundedNumber(part: unknown): string | undefined {
+  if (typeof part === 'bigint') return String(part);
+  const isLarge = typeof part === 'number' && Number.isInteger(part) && !Number.isSafeInteger(part);
+  return isLarge ? part.toExponential() : undefined;
 }
 
 /** @param formatNumber returns the JSON of a number that `JSON.stringify` must not write, and otherwise undefined */
-function stringifyWithTokens(
+export function stringifyWithTokens(
   value: unknown,
   formatNumber: (part: unknown) => string | undefined,
   replacer?: (key: string, part: unknown) => unknown,

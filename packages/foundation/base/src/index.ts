@@ -65,6 +65,7 @@ export {
   stringifyUnboundedJson,
   toJsonNumber,
 } from './exact-json.ts';
+export { rewriteJson } from './rewrite-json.ts';
 export { redact } from './observability/redact.ts';
 export { maxFileDescriptors } from './file-descriptors.ts';
 export { importModule } from './import-module.ts';

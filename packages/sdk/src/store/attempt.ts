@@ -52,10 +52,12 @@ export class Attempt {
           value: decodeValue(space, kv),
         })),
       count: async (options = {}) => (await this.#list(space, options)).length,
-      put: (key, value, options = {}) => {
+      put: (relative, value, options = {}) => {
         checkOptions(options, ['session', 'ttlSeconds']);
-        const put = { type: 'put', key: absoluteKey(space, key), value: space.codec.encode(value) } as const;
-        this.#write({ ...put, ...resolveLifetime(options) });
+        const key = absoluteKey(space, relative);
+        const found = this.#writes.get(key) ?? this.#reads.get(key);
+        const previous = found && 'value' in found ? found.value : undefined;
+        this.#write({ type: 'put', key, value: space.codec.encode(value, previous), ...resolveLifetime(options) });
       },
       delete: (key) => this.#write({ type: 'deleteRange', key: absoluteKey(space, key) }),
       in: <V>(keys: object) => this.in((Reflect.get(keys, keyspaceProperty) as () => Keyspace<V>)()),

@@ -1,6 +1,6 @@
 /** Translates between a caller's keys and values and the store's bytes. */
 import { isUint8Array } from 'node:util/types';
-import { decodeUtf8, errorMessageOf, parseUnboundedJson, stringifyUnboundedJson } from '@flotilla/base';
+import { decodeUtf8, errorMessageOf, parseUnboundedJson, rewriteJson, stringifyUnboundedJson } from '@flotilla/base';
 import type { BytesLike, KeyValue } from '@flotilla/store-client';
 import type { Entry, KeyBounds, Skipping } from './api.ts';
 import type { Connection } from './connection.ts';
@@ -8,7 +8,8 @@ import { checkArgument, isStoreError, storeError } from './errors.ts';
 import type { Fence } from './fence.ts';
 
 export interface Codec<T> {
-  encode(value: T): BytesLike;
+  /** @param previous the stored value that `value` replaces, if the caller has read it */
+  encode(value: T, previous?: BytesLike): BytesLike;
   decode(bytes: BytesLike): T;
 }
 
@@ -42,13 +43,23 @@ export const bytesCodec: Codec<Uint8Array> = {
 
 export function jsonCodec<T>(parse = (value: unknown) => value as T): Codec<T> {
   return {
-    encode(value) {
-      const text = stringifyUnboundedJson(value);
+    encode(value, previous) {
+      const text = previous === undefined ? stringifyUnboundedJson(value) : rewrite(previous, value);
       checkArgument(typeof text === 'string', `JSON cannot represent a value of type ${typeof value}`);
       return text;
     },
     decode: (bytes) => parse(parseUnboundedJson(decodeUtf8(bytes))),
   };
+}
+
+function rewrite(previous: BytesLike, value: unknown): string | undefined {
+  try {
+    return rewriteJson(decodeUtf8(previous), value);
+  } catch (cause) {
+    if (!(cause instanceof RangeError)) throw cause;
+    const message = `cannot keep the stored numbers exact: ${cause.message}; change this value with text()`;
+    throw storeError('ETCD_INVALID_VALUE', message, cause);
+  }
 }
 
 export function absoluteKey({ prefix }: Keyspace<unknown>, key: string): string {
