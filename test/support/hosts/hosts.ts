@@ -55,7 +55,7 @@ export interface Hosts extends Network {
  */
 export function hostsMissing(): string | false {
   if (process.getuid?.() !== 0 || !existsSync('/dev/loop-control')) return 'needs root, and loop devices';
-  return missingTools('ip', 'nft', 'mkfs.ext4', 'busybox', 'umoci', 'skopeo');
+  return missingTools('ip', 'nft', 'wg', 'wireguard-go', 'mkfs.ext4', 'busybox', 'umoci', 'skopeo');
 }
 
 export function bootedHostsMissing(): string | false {

@@ -2,6 +2,7 @@
  * The package's main entry point. It exports the commands that add a machine to a cluster or remove it. README.md lists
  * the other entry points.
  */
+export { rotateTunnelKey } from './system/tunnel.ts';
 export { faultTolerance, promotionsDue, removalProblem } from './membership/voters.ts';
 export { parseJoinString } from './trust/join-string.ts';
 export { leaveCluster } from './set-up/leave.ts';

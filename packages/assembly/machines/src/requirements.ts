@@ -2,10 +2,11 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { metricsPorts } from '@flotilla/api-client/daemon';
+import { podNetworks } from '@flotilla/network';
 
 export const cniDirectory = '/etc/cni/net.d';
 
-export const dataPlanePorts = { vxlan: 4789, dns: 10053, ingressHttp: 10080, ingressHttps: 10443 } as const;
+export const dataPlanePorts = { dns: 10053, ingressHttp: 10080, ingressHttps: 10443 } as const;
 
 export interface NodePort {
   readonly protocol: 'tcp' | 'udp';
@@ -19,12 +20,16 @@ export interface NodePort {
  * ports are included only for servers.
  */
 export function nodePorts(role: 'server' | 'worker'): readonly NodePort[] {
-  const { vxlan, dns, ingressHttp, ingressHttps } = dataPlanePorts;
+  const { dns, ingressHttp, ingressHttps } = dataPlanePorts;
   const ingress = role === 'server' ? [ingressHttp, ingressHttps] : [];
   const monitored =
     role === 'server' ? (['proxy', 'dns', 'scheduler', 'controllers'] as const) : (['proxy', 'dns'] as const);
   return [
-    { protocol: 'udp', port: vxlan, purpose: 'the pod network (VXLAN)' },
+    ...Object.values(podNetworks).map(({ port, title }): NodePort => ({
+      protocol: 'udp',
+      port,
+      purpose: `the pod network (${title})`,
+    })),
     { protocol: 'udp', port: dns, purpose: 'cluster DNS' },
     { protocol: 'tcp', port: dns, purpose: 'cluster DNS' },
     ...ingress.map((port): NodePort => ({ protocol: 'tcp', port, purpose: 'the ingress controller' })),

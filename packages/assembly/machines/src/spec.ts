@@ -2,6 +2,7 @@
  * Converts a machine's record into the cluster spec for that single machine. `init` and `join` differ only in the
  * record that they write.
  */
+import { isIPv6 } from 'node:net';
 import { join } from 'node:path';
 import { ipAddressIn } from '@flotilla/base';
 import {
@@ -65,8 +66,9 @@ export interface MachineSpec extends ClusterSpec {
   readonly dnsAddress: string;
   /** The name of the network interface that has the machine's address. */
   readonly interface: string;
-  /** The addresses at which clients reach the machine through NAT. */
+  /** The addresses at which clients reach the machine through NAT, and those of a server's that are IPv6. */
   readonly externalAddresses: readonly string[];
+  readonly isBehindNat: boolean;
   /** True if the pod network is Flotilla's, whatever CNI configuration the machine has. */
   readonly ignoresCni: boolean;
   readonly virtualAddress: string | undefined;
@@ -138,7 +140,10 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
     },
     apiServer: {
       certSans: [...new Set(certSans)],
-      options: apiServerOptions(stateDirectoryAt(stateDirectory), address),
+      options: {
+        ...apiServerOptions(stateDirectoryAt(stateDirectory), address),
+        ...(externalAddresses.some((one) => isIPv6(one)) && { 'bind-address': '::' }),
+      },
       flags: config.apiServerFlags.map((flag) => flag.replaceAll('{name}', name)),
     },
     balancerPort: machinePorts.balancer,
@@ -149,6 +154,7 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
     dnsAddress: ipAddressIn(serviceCidr, serviceOffsets.dns),
     interface: record.interface,
     externalAddresses,
+    isBehindNat: record.isBehindNat === true,
     ignoresCni: record.ignoresCni === true,
     virtualAddress,
     metricsPorts: {

@@ -4,7 +4,7 @@
 import { defaultMachineState } from '@flotilla/cluster';
 import { type Command, Option } from 'commander';
 import type { CheckConfigFlags } from './check-config.ts';
-import type { InitFlags, LeaveFlags, SetUpFlags, StateFlags } from './machine.ts';
+import type { InitFlags, JoinFlags, LeaveFlags, StateFlags } from './machine.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 import { type TimeoutFlag, parseTimeout, withPodTimeout } from '../terminal/pod-wait.ts';
 
@@ -29,9 +29,9 @@ export function defineInit(command: Command, context: ProgramContext): void {
 }
 
 export function defineJoin(command: Command, context: ProgramContext): void {
-  withSetUp(command.arguments('<string>')).action(async (text: string, flags: SetUpFlags) =>
-    (await load()).join(text, flags, context),
-  );
+  withSetUp(command.arguments('<string>'))
+    .option('--behind-nat', 'join a worker that only dials out, and needs no open port (default: if NAT is detected)')
+    .action(async (text: string, flags: JoinFlags) => (await load()).join(text, flags, context));
 }
 
 export function defineCheckConfig(command: Command, context: ProgramContext): void {
@@ -81,7 +81,7 @@ export function withSetUp(command: Command): Command {
     )
     .option(
       '--external-address <address>',
-      'IPv4 address at which clients reach this machine through NAT; may be repeated, and `none` removes all',
+      'address at which clients reach this machine through NAT, or workers reach this server by IPv6; may be repeated, and `none` removes all',
       gather,
     )
     .option('--cni-plugins', "let the CNI configuration in /etc/cni/net.d replace Flotilla's pod network")

@@ -1,6 +1,6 @@
 /**
- * Implements `flotilla init`, `join`, `resume`, `stop-pods`, `leave` and `node remove`, the commands for the machines
- * of a multi-machine cluster.
+ * Implements `flotilla init`, `join`, `resume`, `stop-pods`, `leave`, `node remove` and `node rotate-key`, the commands
+ * for the machines of a multi-machine cluster.
  */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -48,6 +48,10 @@ export interface InitFlags extends SetUpFlags {
   readonly datastoreCafile?: string;
   readonly datastoreCertfile?: string;
   readonly datastoreKeyfile?: string;
+}
+
+export interface JoinFlags extends SetUpFlags {
+  readonly behindNat?: boolean;
 }
 
 export interface LeaveFlags extends StateFlags {
@@ -124,12 +128,13 @@ export function createInitRequest(flags: InitFlags): MachineRequest {
   return { type: 'init', ...machineFlags(flags), podCidr, serviceCidr, datastore };
 }
 
-export async function join(text: string, flags: SetUpFlags, program: ProgramContext): Promise<void> {
+export async function join(text: string, flags: JoinFlags, program: ProgramContext): Promise<void> {
   // Overwrite the process title to hide the join token, because every user of the machine can read a process's command
   // line.
   process.title = 'flotilla join';
   const { parseJoinString } = await load();
-  await setUp({ type: 'join', ...machineFlags(flags), join: parseJoinString(text) }, flags, program);
+  const request = { ...machineFlags(flags), join: parseJoinString(text), isBehindNat: flags.behindNat };
+  await setUp({ type: 'join', ...request }, flags, program);
 }
 
 async function setUp(request: MachineRequest, flags: SetUpFlags, program: ProgramContext): Promise<void> {
@@ -209,6 +214,11 @@ export async function stopPods(flags: StateFlags & TimeoutFlag, program: Program
   const { stopMachinePods } = await load();
   await stopMachinePods(machineContext(flags, program).state, createPodWait(flags, program));
   program.screen.write("This machine's pods have stopped. They start again when Flotilla starts or restarts.\n");
+}
+
+export async function rotateKey(flags: StateFlags, program: ProgramContext): Promise<void> {
+  await (await load()).rotateTunnelKey(machineContext(flags, program));
+  program.screen.write('This machine has a new WireGuard key.\n');
 }
 
 /**

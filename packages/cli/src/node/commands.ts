@@ -2,10 +2,11 @@
 import type { Command } from 'commander';
 import type { ClusterChoice } from '../cluster-choice/choose-cluster.ts';
 import type { ProgramContext } from '../terminal/context.ts';
-import type { RemoveFlags } from '../machine/machine.ts';
+import type { RemoveFlags, StateFlags } from '../machine/machine.ts';
 import type { AddFlags } from './node.ts';
 import { type TimeoutFlag, withPodTimeout } from '../terminal/pod-wait.ts';
 import { withChoice } from '../cluster-choice/cluster-flags.ts';
+import { withMachineState } from '../machine/commands.ts';
 
 const load = () => import('./node.ts');
 
@@ -39,4 +40,7 @@ export function defineNode(node: Command, context: ProgramContext): void {
     .action(async (name: string, flags: RemoveFlags) =>
       (await import('../machine/machine.ts')).removeNode(name, flags, context),
     );
+  withMachineState(node.command('rotate-key'))
+    .description('replace the WireGuard key of this server or worker, without ending a connection')
+    .action(async (flags: StateFlags) => (await import('../machine/machine.ts')).rotateKey(flags, context));
 }

@@ -53,6 +53,7 @@ export const findingCodes = [
   'port-unreachable',
   'virtual-address',
   'config-problem',
+  'traffic-unencrypted',
   'claim-awaiting-data',
   'claim-stranded',
   'claim-missing',

@@ -287,7 +287,16 @@ export {
   parseAllowList,
   requestedExternalIps,
 } from './service/external-ips.ts';
-export { internalAddressOf, probeAddressIn } from './service/node-addresses.ts';
+export { internalAddressOf, isBehindNat, probeAddressIn, tunnelAddressIn } from './service/node-addresses.ts';
+export {
+  type TunnelReport,
+  type TunnelStage,
+  hasSwitchedToTunnel,
+  isServerNode,
+  readTunnelReport,
+  serverLabel,
+  tunnelAnnotation,
+} from './service/tunnel-report.ts';
 export { namedPort } from './service/named-ports.ts';
 export { portEndpoints } from './service/port-endpoints.ts';
 export type { PortEndpoint } from './service/port-endpoints.ts';

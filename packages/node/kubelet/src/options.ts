@@ -99,6 +99,23 @@ export const kubeletOptions = {
     default: ['10.244.0.0/16', 'fd00:10:244::/56'],
     help: 'CIDRs of all pods in the cluster, for --pod-routes',
   },
+  wireguard: {
+    kind: 'boolean',
+    default: false,
+    help: 'With --pod-cidr auto, connect the machines by WireGuard instead of VXLAN, once all nodes can',
+  },
+  'service-cidr': { kind: 'string', placeholder: 'CIDR', help: 'CIDR of the cluster IPs, for --wireguard' },
+  'behind-nat': {
+    kind: 'boolean',
+    default: false,
+    help: "With --wireguard, only dial out, and report the node's address in the tunnel instead of --node-ip",
+  },
+  'external-addresses': {
+    kind: 'list',
+    default: [],
+    placeholder: 'IP,…',
+    help: 'With --wireguard, further addresses at which nodes behind NAT may dial this server',
+  },
   'private-ports': {
     kind: 'list',
     default: [],

@@ -26,7 +26,13 @@ export {
 export { type CleanupHook, registerCleanupHook } from './cleanup-hook.ts';
 export { isBelow, machineMounts, findContainingMount, removeMountPoints, unmountBelow } from './machine-mounts.ts';
 export { isInMemoryDirectory, openMemoryDirectory, removeMemoryDirectoriesBelow } from './memory-directory.ts';
-export { type UdpFlows, deleteConnectionsOf, deleteUdpFlows, listUdpFlows } from './nftables/conntrack.ts';
+export {
+  type UdpFlows,
+  deleteConnectionsOf,
+  deleteUdpFlows,
+  listUdpFlows,
+  pinMasqueradedConnections,
+} from './nftables/conntrack.ts';
 export { firewallMarks } from './nftables/firewall-marks.ts';
 export { runNft, tableRemoval, tableReplacement } from './nftables/nft.ts';
 export { type TableKeeper, createTableKeeper } from './nftables/table-keeper.ts';

@@ -8,7 +8,8 @@ const headers =
   `elf errno fcntl limits sched signal stddef stdio sys/ptrace net/if net/if_arp netinet/in sys/ioctl sys/mount sys/stat sys/statfs
   sys/statvfs sys/syscall sys/wait linux/capability linux/filter linux/if_ether linux/kcmp linux/keyctl linux/magic linux/mount
   linux/openat2 linux/posix_acl linux/prctl linux/rtnetlink linux/seccomp linux/securebits linux/netfilter/nf_tables
-  linux/netfilter/nfnetlink_conntrack linux/netfilter/nfnetlink_log`.split(/\s+/);
+  linux/netfilter/nf_conntrack_common linux/netfilter/nf_conntrack_tcp linux/netfilter/nfnetlink_conntrack
+  linux/netfilter/nfnetlink_log`.split(/\s+/);
 
 const expressions: Readonly<Record<string, string>> = {
   ACL_UNDEFINED_ID: '(__u32) ACL_UNDEFINED_ID',

@@ -1,9 +1,13 @@
 /**
- * The entry point of the `network` package, which provides the pod network: CNI plugins, routes and VXLAN between
+ * The entry point of the `network` package, which provides the pod network: CNI plugins, routes and tunnels between
  * nodes, egress, and load balancers.
  */
 export { type Cni, type CniSettings, cniConfigFile, openCni } from './machine/cni.ts';
 export { probeNamespace } from './machine/kernel-network.ts';
+export { type PodNetwork, describePort, podNetworkOf, podNetworks } from './tunnel/pod-network.ts';
+export { isKeyReplacementPending, requestKeyReplacement } from './tunnel/tunnel-keys.ts';
+export { removeTunnel, restoreTunnel, tunnelDirectoryIn } from './tunnel/tunnel-setup.ts';
+export { missingWireguardPackages } from './tunnel/wireguard.ts';
 export {
   findMissingTables,
   probeNamespaceScript,

@@ -1,9 +1,12 @@
 /** Decides from the kubelet's flags how its pods are connected. */
-import { OperatingError, ipFamilyOf, parseIpRange } from '@flotilla/base';
+import { OperatingError, ipFamilyOf, parseIpRange, parseIpv4Range } from '@flotilla/base';
+import { tunnelAddressIn } from '@flotilla/api';
 import { type CniSettings, cniConfigFile } from './machine/cni.ts';
 import type { LinkMaker } from './machine/link-rules.ts';
 import type { PodRouteSettings } from './pod-routes.ts';
 import { isWithin } from './machine/route-plan.ts';
+import type { TunnelSettings } from './tunnel/tunnel.ts';
+import { tunnelDirectoryIn } from './tunnel/tunnel-setup.ts';
 
 /** The kubelet's flags that concern the pod network. */
 export interface NetworkFlags {
@@ -12,6 +15,12 @@ export interface NetworkFlags {
   readonly 'pod-cidr': string | undefined;
   readonly 'cluster-cidr': readonly string[];
   readonly 'pod-routes': string;
+  readonly 'hostname-override'?: string | undefined;
+  readonly 'root-dir'?: string;
+  readonly wireguard?: boolean;
+  readonly 'service-cidr'?: string | undefined;
+  readonly 'behind-nat'?: boolean;
+  readonly 'external-addresses'?: readonly string[];
   readonly 'private-ports': readonly string[];
   readonly 'cni-conf-dir': string;
   readonly 'own-pod-network': boolean;
@@ -27,6 +36,8 @@ export interface NetworkChoice {
   /** The CNI settings, if CNI plugins attach the sandbox's pods to the network. */
   readonly cni: CniSettings | undefined;
   readonly routes: PodRouteSettings | undefined;
+  /** The address that the Node has instead of `--node-ip`. Set only behind NAT. */
+  readonly reportedAddress?: string | undefined;
 }
 
 /**
@@ -59,13 +70,15 @@ export function chooseNetwork(flags: NetworkFlags, allocated?: string): NetworkC
   if (!ownRanges.every((range) => parseIpRange(range) && isWithin(range, clusterRanges))) {
     throw invalid(`--pod-cidr must be a subnet of --cluster-cidr (${clusterRanges.join(',')}) that no other node uses`);
   }
-  // A machine that was set up by `flotilla init` or `flotilla join` defaults to VXLAN, because most clouds drop packets
-  // with a pod's address, even within a subnet.
+  // A machine that was set up by `flotilla init` or `flotilla join` never routes directly, because most clouds drop
+  // packets with a pod's address, even within a subnet.
   const mode = wanted === 'vxlan' || (wanted === 'auto' && isManaged) ? 'vxlan' : 'direct';
   const privatePorts = flags['private-ports'].map(Number);
+  const tunnel = flags.wireguard === true ? chooseTunnel(flags, isManaged) : undefined;
   return {
     usesMachine,
     cni,
+    ...(tunnel?.isBehindNat && { reportedAddress: tunnelAddressIn(ownRanges) }),
     routes: {
       mode,
       linkMaker: chooseLinkMaker({ hasOwnLinks: usesMachine && !hasPlugins, isManaged }),
@@ -74,8 +87,22 @@ export function chooseNetwork(flags: NetworkFlags, allocated?: string): NetworkC
       clusterRanges,
       isManaged,
       privatePorts,
+      ...(tunnel && { tunnel }),
       endWithKubelet: usesMachine && (flags['stop-pods-on-exit'] || flags['end-pods-when-killed']),
     },
+  };
+}
+
+function chooseTunnel(flags: NetworkFlags, isManaged: boolean): TunnelSettings {
+  const { 'hostname-override': nodeName, 'service-cidr': serviceRange = '', 'root-dir': root = '' } = flags;
+  if (!isManaged || nodeName === undefined || !parseIpv4Range(serviceRange))
+    throw invalid('--wireguard needs --pod-cidr=auto, --hostname-override, and an IPv4 range as --service-cidr');
+  return {
+    nodeName,
+    serviceRange,
+    directory: tunnelDirectoryIn(root),
+    isBehindNat: flags['behind-nat'] === true,
+    externalAddresses: flags['external-addresses'] ?? [],
   };
 }
 

@@ -6,6 +6,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Socket as DatagramSocket } from 'node:dgram';
 import { on, once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
 import {
@@ -21,7 +22,7 @@ import {
   unlessAborted,
 } from '@flotilla/base';
 import { createSocketFactory } from '@flotilla/linux';
-import { tunnel } from './machine/kernel-network.ts';
+import { vxlan, wireguard } from './machine/kernel-network.ts';
 import { answersProbe } from './peer-health.ts';
 
 export interface ProbeTargets {
@@ -201,7 +202,8 @@ const discardPort = 9;
  * with an ICMP error. Fails only if the small one alone is answered, because a firewall may drop both errors.
  */
 async function sendFullSized(peer: string, clock: Clock): Promise<string | undefined> {
-  const mtu = Number(await readFile(`/sys/class/net/${tunnel.name}/mtu`, 'utf8'));
+  const link = existsSync(`/sys/class/net/${vxlan.name}`) ? vxlan : wireguard;
+  const mtu = Number(await readFile(`/sys/class/net/${link.name}/mtu`, 'utf8'));
   const arrives = async (payloadBytes: number): Promise<boolean> => {
     const socket = await ownNetwork.openDatagrams('udp4');
     const reason = await withinLimit(clock, async (signal) => {

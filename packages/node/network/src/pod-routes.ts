@@ -3,7 +3,7 @@
  * programs. Kernel notifications trigger the reconciliation passes, so an idle machine only polls a few sysctls.
  */
 import { existsSync } from 'node:fs';
-import { type Node, type Pod, isTerminating, nodes } from '@flotilla/api';
+import { type Node, type Pod, isTerminating, nodes, serverLabel, tunnelAnnotation } from '@flotilla/api';
 import { type ApiClient, createInformer } from '@flotilla/api-client';
 import {
   type Clock,
@@ -75,7 +75,7 @@ const resyncMs = 60_000;
 
 export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
   const { client, clock, logger } = options;
-  const informer = createInformer(client, nodes, { transform: placeOnly, clock, logger });
+  const informer = createInformer(client, nodes, { transform: withTunnelEnd, clock, logger });
   const problems = createProblemReport(options);
   let cleanup: CleanupHook | undefined;
   const wakeup = new Wakeup();
@@ -99,6 +99,7 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
   const network = createMachineNetwork({
     ...options,
     keeper,
+    tunnel: options.tunnel && { ...options.tunnel, client, clock, requestPass: requestPassNow },
     runningAddresses: () => runningAddresses(options.pods.list()),
   });
 
@@ -157,6 +158,7 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
       });
       informer.start(group);
       group.run('first list of nodes', (signal) => informer.waitForSync(signal).then(requestPassNow));
+      network.start(group);
       await check();
       group.run('routes to pods', keep);
     },
@@ -222,6 +224,22 @@ function runningAddresses(pods: readonly Pod[]): ReadonlySet<string> {
   return new Set(running.flatMap(({ status }) => status?.podIP ?? []));
 }
 
-function placeOf({ spec, status }: Node): string {
-  return JSON.stringify([spec.podCIDRs, status?.addresses]);
+/** Strips a Node down to what the routes and the tunnel depend on. */
+function withTunnelEnd(node: Node): Node {
+  const place = placeOnly(node);
+  const only = (key: string, all: Readonly<Record<string, string>> = {}) =>
+    all[key] === undefined ? {} : { [key]: all[key] };
+  const { labels, annotations } = node.metadata;
+  return {
+    ...place,
+    metadata: {
+      ...place.metadata,
+      labels: only(serverLabel, labels),
+      annotations: only(tunnelAnnotation, annotations),
+    },
+  };
+}
+
+function placeOf({ metadata, spec, status }: Node): string {
+  return JSON.stringify([spec.podCIDRs, status?.addresses, metadata.labels, metadata.annotations]);
 }

@@ -6,7 +6,16 @@
  * ports of a deleted Service are released. If the API server becomes unreachable, the last known route table stays in
  * effect.
  */
-import { type EndpointSlice, type Service, endpointSlices, nodes, pods, services } from '@flotilla/api';
+import {
+  type EndpointSlice,
+  type Service,
+  endpointSlices,
+  internalAddressOf,
+  isBehindNat,
+  nodes,
+  pods,
+  services,
+} from '@flotilla/api';
 import { type Informer, createEventRecorder, createInformer, type ApiClient } from '@flotilla/api-client';
 import {
   type Clock,
@@ -215,14 +224,19 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
     servesBySockets: problem !== undefined,
     services: informers.services,
   });
+  let servedAddresses = nodePortAddresses;
   const currentTable = (): RouteTable => {
     const [node] = informers.nodes.list();
+    // A node behind NAT has its address in the tunnel, where the cluster expects its node ports and host ports.
+    const inTunnel = node && isBehindNat(node) ? internalAddressOf(node) : undefined;
+    if (inTunnel !== undefined && !servedAddresses.includes(inTunnel))
+      servedAddresses = [...nodePortAddresses, inTunnel];
     const slices = informers.slices.list();
     return serviceTable({
       services: isOutside ? informers.services.list() : externalIps.apply(informers.services.list()),
       slices: localDns === undefined ? slices : withLocalDns(slices, { address: localDns, nodeName }),
       pods: podsByNode.flatMap((informer) => informer.list()),
-      nodePortAddresses,
+      nodePortAddresses: servedAddresses,
       furtherAddresses: further?.current(),
       node: isOutside ? undefined : { name: nodeName, zone: node?.metadata.labels?.[zoneLabel] },
       clusterAddresses: !isOutside,

@@ -4,3 +4,4 @@ export { checkLocalCluster, commonChecks, storeFindings } from './cluster-checks
 export { diskFindings, measureDisks } from './disks.ts';
 export { fetchStatus } from './get-document.ts';
 export { serviceFindings } from './network-findings.ts';
+export { hasOwnKubelet } from './survey-nodes.ts';

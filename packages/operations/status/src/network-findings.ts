@@ -1,6 +1,14 @@
 /** Derives findings about the pod network from the results of the kubelets' network probes. */
-import { type Finding, type Node, internalAddressOf, isReady, networkReport, probeAddressIn } from '@flotilla/api';
-import type { ProbeFailure } from '@flotilla/network';
+import {
+  type Finding,
+  type Node,
+  internalAddressOf,
+  isBehindNat,
+  isReady,
+  networkReport,
+  probeAddressIn,
+} from '@flotilla/api';
+import { type ProbeFailure, describePort, podNetworkOf } from '@flotilla/network';
 import type { CheckContext } from './checks.ts';
 import { type ApiAddresses, type NodeSurvey, type SurveyedNode, hasOwnKubelet } from './survey-nodes.ts';
 
@@ -93,6 +101,7 @@ function peerFindings(all: readonly SurveyedNode[]): readonly Finding[] {
       cutOff.get(peer)?.add(one.node);
     }
   }
+  const port = describePort(podNetworkOf(all.map(({ node }) => node)));
   const findings: Finding[] = [];
   for (const [node, peers] of [...cutOff].sort(([, a], [, b]) => b.size - a.size)) {
     if (peers.size === 0) continue;
@@ -101,7 +110,9 @@ function peerFindings(all: readonly SurveyedNode[]): readonly Finding[] {
       code: 'pod-network-blocked',
       subject: `node/${node.metadata.name}`,
       cause: `pods on ${node.metadata.name} do not reach pods on ${names.join(', ')}`,
-      remedy: 'open UDP port 4789 (VXLAN) between the machines, in both directions',
+      remedy: isBehindNat(node)
+        ? `open ${port} of the servers for ${node.metadata.name}, which is behind NAT`
+        : `open ${port} between the machines, in both directions`,
     });
     for (const peer of peers) cutOff.get(peer)?.delete(node);
   }
@@ -116,8 +127,8 @@ function largePacketFindings(sender: SurveyedNode, { nodes }: NodeSurvey): reado
   if (receivers.length === 0) return [];
   const { name } = sender.node.metadata;
   const cause = `full-sized packets (${lost[0]?.reason}) from pods on ${name} do not reach ${receivers.map(({ node }) => node.metadata.name).join(', ')}, although small ones do, so large transfers hang`;
-  const remedy =
-    "give the machines' network interfaces an MTU that the whole path between them carries, also for UDP port 4789";
+  const { port } = podNetworkOf(nodes.map(({ node }) => node));
+  const remedy = `give the machines' network interfaces an MTU that the whole path between them carries, also for UDP port ${port}`;
   return [{ code: 'large-packets-lost', subject: `node/${name}`, cause, remedy }];
 }
 

@@ -40,6 +40,8 @@ export interface MachineRecord {
    * absent in a record that is older than that flag, until the machine's next start.
    */
   readonly ignoresCni?: boolean;
+  /** True for a worker that the other machines can't dial. It never changes after `join`. */
+  readonly isBehindNat?: boolean;
   readonly settings: ClusterSettings;
   /**
    * The `--initial-cluster` value of this machine's store member. Absent if the member bootstrapped the store at its

@@ -1,11 +1,9 @@
 /** Marks the Nodes of servers. A kubelet may not give its own Node this label, so `init` and `join` do. */
-import { nodes } from '@flotilla/api';
+import { nodes, serverLabel } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { type MachineRecord, waitUntil } from '@flotilla/cluster';
 import { withClients } from './clients.ts';
 import type { MachineContext } from '../context.ts';
-
-export const serverLabel = 'node-role.kubernetes.io/control-plane';
 
 /** Labels this machine's Node as soon as it has registered. Does nothing on a worker. */
 export async function labelServer(record: MachineRecord, context: MachineContext): Promise<void> {

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import type { Annotation, Finding, Node } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
-import type { ClusterSpec } from '@flotilla/cluster';
+import type { MachineSpec } from '../spec.ts';
 import { machineConfigFile } from './machine-config.ts';
 
 /** The keys of the Node annotations in which a machine reports the state of its config. */
@@ -37,8 +37,18 @@ export const configReport = {
 /** The settings that must be the same on all machines, as a map from config key to effective value. */
 export type SharedSettings = Readonly<Record<string, number | string | undefined>>;
 
-export function sharedSettings({ machines, timings, store, apiServer, controllers }: ClusterSpec): SharedSettings {
-  const ofNodes = { 'nodes.monitorGraceSeconds': timings.monitorGraceSeconds };
+export function sharedSettings({
+  machines,
+  timings,
+  store,
+  apiServer,
+  controllers,
+  config,
+}: MachineSpec): SharedSettings {
+  const ofNodes = {
+    'nodes.monitorGraceSeconds': timings.monitorGraceSeconds,
+    trustedNetwork: String(config.trustedNetwork),
+  };
   if (!machines.some(({ server }) => server)) return ofNodes;
   return {
     ...ofNodes,

@@ -59,6 +59,8 @@ export const machineConfigSchema = mapping({
   manifests: optional(folder),
   /** Addresses at which clients can reach this machine, in addition to those given with `--external-address`. */
   externalAddresses: withDefault(list(address, { min: 0, max: 16 }), []),
+  /** If true, pod traffic between machines is not encrypted, and goes through VXLAN. */
+  trustedNetwork: withDefault(boolean, false),
   store: withDefault(
     mapping({
       heartbeatIntervalMs: withDefault(timingSchemas.heartbeatIntervalMs, 200),

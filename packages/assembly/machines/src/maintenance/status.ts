@@ -11,6 +11,8 @@ import {
   internalAddressOf,
   isReady,
   nodes,
+  readTunnelReport,
+  serverLabel,
 } from '@flotilla/api';
 import { errorCodeOf, errorMessageOf, timeoutSignal, unlessAborted, shellWord } from '@flotilla/base';
 import { type MachineRecord, type RunningProcess, isPaused, readRunning } from '@flotilla/cluster';
@@ -27,7 +29,6 @@ import {
 import { hasIdentity, withClients } from '../clients/clients.ts';
 import type { MemberReport } from '../components/reports.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
-import { serverLabel } from '../clients/server-label.ts';
 import { askMembers, checkMachines, memberFindings, readPublished, reportedTimeMs } from '../status/cluster-checks.ts';
 import { addFirewallCommands } from '../status/firewall-remedies.ts';
 import { describeLostData } from '../supervisor/read-spec.ts';
@@ -42,6 +43,8 @@ export interface NodeStatus {
   readonly address: string;
   readonly version: string;
   readonly isReady: boolean;
+  /** True if the node sends to the other machines only through WireGuard. */
+  readonly isEncrypted: boolean;
   readonly certificatesExpireMs: number | undefined;
   readonly lastSnapshotMs: number | undefined;
 }
@@ -273,6 +276,7 @@ function nodeStatus(node: Node): NodeStatus {
     address: internalAddressOf(node) ?? '',
     version: node.status?.nodeInfo?.kubeletVersion ?? '',
     isReady: isReady(node),
+    isEncrypted: readTunnelReport(node)?.stage === 'sending',
     certificatesExpireMs: reportedTimeMs(node, 'certificatesExpire'),
     lastSnapshotMs: reportedTimeMs(node, 'lastSnapshot'),
   };

@@ -2,6 +2,8 @@
  * Plans the node components of a machine: its credential, API load balancer, kubelet, proxy, DNS server and ingress
  * controller.
  */
+import { isIPv4 } from 'node:net';
+import { tunnelAnnotation } from '@flotilla/api';
 import {
   type Addition,
   type Machine,
@@ -73,7 +75,9 @@ export function planNodeCredential(input: MachineInput): readonly Planned<NodeCr
 }
 
 export function planServerList(input: MachineInput): readonly Planned<ServerListOptions>[] {
-  return [{ ...nodeClient, options: { kubeconfig: nodeKubeconfig(input), serversFile: input.state.apiServers } }];
+  const { spec, state } = input;
+  const options = { kubeconfig: nodeKubeconfig(input), serversFile: state.apiServers, isBehindNat: spec.isBehindNat };
+  return [{ ...nodeClient, options }];
 }
 
 export function planNodeReport(input: MachineInput): readonly Planned<NodeReportOptions>[] {
@@ -81,6 +85,7 @@ export function planNodeReport(input: MachineInput): readonly Planned<NodeReport
   const annotations = {
     [configReport.settings]: JSON.stringify(sharedSettings(spec)),
     [configReport.problem]: spec.configProblem ?? null,
+    ...(spec.config.trustedNetwork && { [tunnelAnnotation]: null }),
   };
   const options = {
     nodeName: machine.name,
@@ -105,6 +110,7 @@ export function extendKubelet(input: MachineInput): Addition<PlannedKubeletOptio
     'pod-cidr': 'auto',
     ...(input.spec.ignoresCni && { 'own-pod-network': true }),
     ...(network.podCidr !== undefined && { 'cluster-cidr': [network.podCidr] }),
+    ...tunnelOptions(input),
     // The DNS port is made private because the DNS server would otherwise be an open resolver on a machine with a
     // public address.
     'private-ports': [String(dataPlanePorts.dns)],
@@ -122,6 +128,16 @@ export function extendKubelet(input: MachineInput): Addition<PlannedKubeletOptio
   return { options, waitsFor: ['node-credential'] };
 }
 
+function tunnelOptions({ spec, machine }: MachineInput): PlannedKubeletOptions {
+  if (spec.config.trustedNetwork) return {};
+  return {
+    wireguard: true,
+    'service-cidr': spec.network.serviceCidr,
+    'behind-nat': spec.isBehindNat,
+    'external-addresses': machine.server ? spec.externalAddresses : [],
+  };
+}
+
 export function extendProxy(input: MachineInput): Addition<PlannedProxyOptions> {
   const options: PlannedProxyOptions = {
     kubeconfig: nodeKubeconfig(input),
@@ -129,7 +145,7 @@ export function extendProxy(input: MachineInput): Addition<PlannedProxyOptions> 
     'proxy-mode': 'nftables',
     'node-load-balancers': true,
     'further-addresses': true,
-    'external-addresses': input.spec.externalAddresses,
+    'external-addresses': input.spec.externalAddresses.filter((address) => isIPv4(address)),
     'virtual-address': input.spec.virtualAddress,
     'probe-nodes': true,
     'local-dns': input.machine.address,

@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { addressSettings, configMaps, isServableAddress, leases, publicAddressesMax } from '@flotilla/api';
 import { type MachineRecord, certificateFiles, waitUntil } from '@flotilla/cluster';
+import { isInRanges } from '@flotilla/base';
 import { type ClusterClients, withClients } from '../clients/clients.ts';
 import type { MachineContext } from '../context.ts';
 import { machinePorts } from '../spec.ts';
@@ -14,12 +15,14 @@ import { addressesBeside } from '../virtual-address/checks.ts';
 import { leaseNotes, virtualAddressLease } from '../virtual-address/lease.ts';
 import { throwOnProblems } from './preflight.ts';
 
+const isServableIpv6 = (address: string): boolean => isInRanges(address, ['2000::/3', 'fc00::/7']);
+
 export function externalAddressProblems(addresses: readonly string[] = []): readonly string[] {
   if (addresses.length > publicAddressesMax)
     return [`--external-address may be given at most ${publicAddressesMax} times`];
   return addresses
-    .filter((address) => !isServableAddress(address))
-    .map((address) => `--external-address ${address} is not an IPv4 address at which clients can reach a machine`);
+    .filter((address) => !isServableAddress(address) && !isServableIpv6(address))
+    .map((address) => `--external-address ${address} is not an IP address at which clients can reach a machine`);
 }
 
 /**

@@ -24,6 +24,8 @@ import { hasNodeRun } from '../supervisor/read-spec.ts';
 import { restoreForwarding } from '../system/forwarding.ts';
 import { cleanNodeNetwork } from '../system/pod-network.ts';
 import { removePodsCgroup } from '../system/systemd-units.ts';
+import { setStandInAddress } from '../system/addresses.ts';
+import { removeMachineTunnel } from '../system/tunnel.ts';
 
 /**
  * Returns the directories that `cleanMachine` removes recursively. `init` and `join` check beforehand that none of them
@@ -65,11 +67,13 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
     const csi = existsSync(csiRecordsIn(node)) ? ['pods', 'plugins'].map((name) => join(csiDirectory, name)) : [];
     // The mounts of pods are in these directories. A mount anywhere else is the administrator's, and stays.
     for (const directory of [node, ...csi]) await unmountBelow(directory, (point) => report(`unmounted ${point}`));
+    await removeMachineTunnel(state, record);
     await reportKeptMounts(cleanNodeNetwork(), report);
     await removeLogsOfKubelet({ logDirectory: nodeLogDirectory, dataDirectory: node, remove });
     for (const name of ['pods', 'containers']) removeIfEmpty(join(nodeLogDirectory, name));
     removePluginSockets();
   }
+  await setStandInAddress(record, 'absent');
   const forwarding = restoreForwarding();
   if (forwarding !== undefined) report(forwarding);
   for (const directory of [...ownDirectories(state), restoreScratch(state)]) await remove(directory);

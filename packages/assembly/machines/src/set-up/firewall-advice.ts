@@ -3,14 +3,18 @@
  * which machine's firewall is the likely cause.
  */
 import { OperatingError, cidrsOverlap, errorCodeOf, errorMessageOf } from '@flotilla/base';
-import { type IpRoute, type MachineRecord, queryIp } from '@flotilla/cluster';
+import { type IpRoute, type MachineRecord, type StateDirectory, queryIp } from '@flotilla/cluster';
+import { type PodNetwork, podNetworks } from '@flotilla/network';
 import { dataPlanePorts } from '../requirements.ts';
 import { machinePorts } from '../spec.ts';
 import { type Firewall, type PortRange, activeFirewall, commandsToOpen } from '../system/firewall.ts';
+import { readAcceptedConfig } from '../config/accepted-config.ts';
+import type { MachineConfig } from '../config/machine-config.ts';
 
 /** The facts about a machine that its firewall advice depends on. */
 export interface FirewallSite extends Pick<MachineRecord, 'role' | 'address'> {
   readonly firewall: Firewall | undefined;
+  readonly podNetwork: PodNetwork;
   /** The subnet of the machine's address. Undefined if there is none, as on some cloud machines. */
   readonly subnet: string | undefined;
 }
@@ -19,27 +23,39 @@ const tcp = (port: number): PortRange => ({ protocol: 'tcp', port });
 const udp = (port: number): PortRange => ({ protocol: 'udp', port });
 const indent = (lines: readonly string[]): readonly string[] => lines.map((line) => `    ${line}`);
 
+export const wantedPodNetwork = (config: MachineConfig | undefined): PodNetwork =>
+  config?.trustedNetwork === true ? podNetworks.plain : podNetworks.encrypted;
+
 /** Returns the ports that the other machines of the cluster connect to. */
-function portsBetweenMachines(role: MachineRecord['role']): readonly PortRange[] {
+function portsBetweenMachines(role: MachineRecord['role'], { port }: PodNetwork): readonly PortRange[] {
   const { api, kubelet, storeClients, storePeers } = machinePorts;
-  const { dns, ingressHttp, ingressHttps, vxlan } = dataPlanePorts;
+  const { dns, ingressHttp, ingressHttps } = dataPlanePorts;
   const ofServer = [api, storeClients, storePeers, ingressHttp, ingressHttps];
-  return [...[...(role === 'server' ? ofServer : []), kubelet, dns].map(tcp), udp(dns), udp(vxlan)];
+  return [...[...(role === 'server' ? ofServer : []), kubelet, dns].map(tcp), udp(dns), udp(port)];
 }
 
-export async function readFirewallSite({ role, address, interface: link }: MachineRecord): Promise<FirewallSite> {
+export async function readFirewallSite(
+  { role, address, interface: link }: MachineRecord,
+  state: StateDirectory,
+): Promise<FirewallSite> {
   const routes = await queryIp<IpRoute>('route', 'show', 'dev', link, 'scope', 'link');
   const subnet = routes.find(({ dst }) => dst.includes('/') && cidrsOverlap(dst, `${address}/32`))?.dst;
-  return { role, address, subnet, firewall: await activeFirewall() };
+  return {
+    role,
+    address,
+    subnet,
+    podNetwork: wantedPodNetwork(readAcceptedConfig(state)),
+    firewall: await activeFirewall(),
+  };
 }
 
-function openForMachines(firewall: Firewall, { role, subnet }: FirewallSite): readonly string[] {
+function openForMachines(firewall: Firewall, { role, subnet, podNetwork }: FirewallSite): readonly string[] {
   return [
     subnet === undefined
       ? 'To open the ports that the other machines need, run this with the ADDRESS of each:'
       : `To open the ports that the other machines need, run this, and repeat it for each machine outside ${subnet}:`,
     '',
-    ...indent(commandsToOpen(firewall, portsBetweenMachines(role), [subnet ?? 'ADDRESS'])),
+    ...indent(commandsToOpen(firewall, portsBetweenMachines(role, podNetwork), [subnet ?? 'ADDRESS'])),
     '',
   ];
 }
@@ -85,19 +101,19 @@ function adviseOpeningThere(ports: readonly PortRange[], ownAddress: string): re
  * Returns firewall advice for when this machine cannot reach a server. The commands open all ports that a server needs,
  * so that the next attempt succeeds.
  */
-export function adviseOpeningServer(ownAddress: string): readonly string[] {
-  return adviseOpeningThere(portsBetweenMachines('server'), ownAddress);
+export function adviseOpeningServer(ownAddress: string, podNetwork: PodNetwork): readonly string[] {
+  return adviseOpeningThere(portsBetweenMachines('server', podNetwork), ownAddress);
 }
 
 /**
  * Returns firewall advice for a pod network that does not work. The other machines probe this one continuously, so the
- * VXLAN device has received packets if and only if its port is open on this machine.
+ * tunnel has received packets if and only if its port is open on this machine.
  */
 export function adviseOpeningTunnel(site: FirewallSite, receivedPackets: number): readonly string[] {
   if (receivedPackets === 0) return ['No packet of the pod network has arrived here.', ...adviseOpeningHere(site)];
   return [
     'Packets of the pod network arrive here, so look at the firewall of the other side.',
-    ...adviseOpeningThere([udp(dataPlanePorts.vxlan)], site.address),
+    ...adviseOpeningThere([udp(site.podNetwork.port)], site.address),
   ];
 }
 

@@ -1,6 +1,6 @@
 /** Contains the steps that are specific to `flotilla join`, and are not shared with `init`. */
 import { dirname } from 'node:path';
-import { type Node, configMaps, nodes } from '@flotilla/api';
+import { type Node, configMaps, nodes, serverLabel } from '@flotilla/api';
 import { type ApiClient, createApiClient } from '@flotilla/api-client';
 import { OperatingError, assert, silentLogger } from '@flotilla/base';
 import {
@@ -21,6 +21,7 @@ import {
 } from '@flotilla/cluster';
 import { splitHostPort } from '@flotilla/api-client/daemon';
 import { removeTree } from '@flotilla/linux';
+import type { PodNetwork } from '@flotilla/network';
 import { type ClusterClients, findServer, withClients, withNodeClient } from '../clients/clients.ts';
 import { isTransient, retryWhileUnavailable } from '../retry.ts';
 import { joinDisagreements, sharedSettings } from '../config/agreement.ts';
@@ -38,8 +39,13 @@ import { enrollJoiningNode } from '../trust/enrollment.ts';
 import { httpsCall } from '../trust/https-call.ts';
 import { apiServers } from '../trust/tokens.ts';
 import { checkBesideVirtualAddress } from './addresses.ts';
-import { adviseOpeningHere, adviseOpeningServer, readFirewallSite, withAdvice } from './firewall-advice.ts';
-import { serverLabel } from '../clients/server-label.ts';
+import {
+  adviseOpeningHere,
+  adviseOpeningServer,
+  readFirewallSite,
+  wantedPodNetwork,
+  withAdvice,
+} from './firewall-advice.ts';
 import { refuseOldServers } from '../version-check.ts';
 import {
   clockProblems,
@@ -51,6 +57,8 @@ import {
   storeReachProblems,
 } from './preflight.ts';
 import { type JoinRequest, newRecord } from './request.ts';
+import { detectNat, natProblems } from './nat.ts';
+import { type CheckedConfig, readAcceptedConfig } from '../config/accepted-config.ts';
 
 /**
  * The file that holds this machine's claim: a random secret to which a server's join token is bound at its first use.
@@ -71,20 +79,23 @@ export interface CheckedJoin {
  */
 export async function checkJoin(
   request: JoinRequest,
-  context: MachineContext,
+  context: MachineContext & { readonly config?: CheckedConfig | undefined },
   earlier?: MachineRecord,
 ): Promise<CheckedJoin> {
   const { clock, signal, report } = context;
   const cluster = await retryWhileUnavailable(context, () => discoverCluster(request.join, { signal })).catch(
     async (error: unknown) => {
-      throw mayBeFirewalled(error) ? await withServerAdvice(error, request) : error;
+      throw mayBeFirewalled(error)
+        ? await withServerAdvice(error, request, wantedPodNetwork(context.config?.config))
+        : error;
     },
   );
   report(`found the cluster at ${cluster.server}, and verified its CA`);
   await refuseOldServers([new URL(cluster.server).host], cluster.authority);
   const skewMs = await retryWhileUnavailable(context, () => measureClockSkew(cluster, context));
   throwOnProblems(clockProblems(clock.wallMs(), skewMs));
-  const record = earlier ?? (await newRecord(request, context, new URL(cluster.server).hostname));
+  const fresh = earlier ?? (await newRecord(request, context, new URL(cluster.server).hostname));
+  const record = await retryWhileUnavailable(context, () => detectNat(fresh, cluster, context));
   if (record.role === 'server') return { cluster, record };
   const api = createApiClient({
     transport: 'rest',
@@ -110,12 +121,16 @@ async function measureClockSkew(
   return Math.min(Math.max(dateMs, sentMs), clock.wallMs()) - dateMs;
 }
 
-async function withServerAdvice(error: unknown, { address: given, join }: JoinRequest): Promise<unknown> {
+async function withServerAdvice(
+  error: unknown,
+  { address: given, join }: JoinRequest,
+  podNetwork: PodNetwork,
+): Promise<unknown> {
   const peer = new URL(`https://${join.servers[0]}`).hostname;
   // If this machine's address cannot be determined, the error is returned without advice, because the firewall commands
   // need that address.
   return chooseAddress({ given, peer }).then(
-    ({ address }) => withAdvice(error, adviseOpeningServer(address)),
+    ({ address }) => withAdvice(error, adviseOpeningServer(address, podNetwork)),
     () => error,
   );
 }
@@ -167,7 +182,8 @@ export async function obtainCredentials(
   const host = await retryWhileUnavailable(context, () => findServerAddress(cluster, { ...record, settings }, context));
   if (!readDatastore(state)) {
     const closed = await storeReachProblems(host);
-    const advice = closed.length > 0 ? adviseOpeningServer(record.address) : [];
+    const advice =
+      closed.length > 0 ? adviseOpeningServer(record.address, wantedPodNetwork(readAcceptedConfig(state))) : [];
     throwOnProblems([...(await portProblems(memberPorts)), ...closed, ...advice]);
   }
   await enrollJoiningNode({ ...node, credential: adminCredential(state) });
@@ -203,7 +219,8 @@ export async function checkSharedSettings(record: MachineRecord, context: Machin
   const listServers = (api: ApiClient) => api.resource(nodes).list({ labelSelector: serverLabel, signal });
   await waitUntil(context, async () => void (servers = (await withNodeClient(context, record, listServers)).items));
   const others = servers.filter(({ metadata }) => metadata.name !== record.nodeName);
-  throwOnProblems(joinDisagreements(sharedSettings(await readMachineSpec(state, record)), others));
+  const disagreements = joinDisagreements(sharedSettings(await readMachineSpec(state, record)), others);
+  throwOnProblems([...natProblems(record, others), ...disagreements]);
 }
 
 /**
@@ -236,7 +253,8 @@ export function withLearner(record: MachineRecord, context: MachineContext, star
         return problem;
       };
       const problem = await findLastingProblem(context, isDialed, { stallMs: 5_000, retries: isTransient });
-      if (problem !== undefined) throwOnProblems([problem, ...adviseOpeningHere(await readFirewallSite(record))]);
+      if (problem !== undefined)
+        throwOnProblems([problem, ...adviseOpeningHere(await readFirewallSite(record, state))]);
       await locked.checkLock();
       await removeTree(state.founded(''));
       await removeTree(dirname(state.store(record.nodeName)));

@@ -3,7 +3,7 @@
  * interruption.
  */
 import { existsSync, readdirSync } from 'node:fs';
-import { isReason, nodes } from '@flotilla/api';
+import { isReason, nodes, serverLabel } from '@flotilla/api';
 import { OperatingError, errorCodeOf, endAll, errorMessageOf, systemClock, shellWord } from '@flotilla/base';
 import {
   type MachineRecord,
@@ -22,7 +22,6 @@ import { type ClusterClients, hasIdentity, withClients, withNodeClient } from '.
 import { type MachineContext, requireRecord } from '../context.ts';
 import { readDatastore } from '../datastore.ts';
 import { checkRemoval, listMembers, removeLearner, removeMember } from '../membership/members.ts';
-import { serverLabel } from '../clients/server-label.ts';
 import { keepLastSnapshot, lastSnapshotsOf } from '../snapshots/last-snapshot.ts';
 import { listSnapshots } from '../snapshots/snapshot-files.ts';
 import { isMemberRemoved, ownMember } from '../supervisor/read-spec.ts';

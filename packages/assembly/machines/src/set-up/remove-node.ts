@@ -3,11 +3,11 @@ import type { ApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import type { CommandContext } from '@flotilla/cluster';
 import { type NodeMember, type NodeRemoval, findNode, removeNode } from '@flotilla/cluster/node-lifecycle';
+import { serverLabel } from '@flotilla/api';
 import { withClients } from '../clients/clients.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { type StoreAdmin, checkRemoval, listMembers, removeMember } from '../membership/members.ts';
 import { faultTolerance } from '../membership/voters.ts';
-import { serverLabel } from '../clients/server-label.ts';
 
 /**
  * Removes another machine from the cluster. Must be run on a server.

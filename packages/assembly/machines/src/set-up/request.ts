@@ -51,6 +51,8 @@ export interface RestoreSteps {
 export interface JoinRequest extends MachineFlags {
   readonly type: 'join';
   readonly join: JoinString;
+  /** The flag `--behind-nat`. Default: `join` detects NAT. */
+  readonly isBehindNat?: boolean | undefined;
 }
 
 export type MachineRequest = InitRequest | JoinRequest;
@@ -105,6 +107,7 @@ export async function newRecord(
     tlsSans: request.tlsSans ?? [],
     runtime: request.runtime ?? { type: 'sandbox' },
     ignoresCni: request.allowsCni !== true,
+    ...(request.type === 'join' && request.isBehindNat === true && { isBehindNat: true }),
     settings: initialClusterSettings(request),
   };
   return withExternalAddresses(record, request);
@@ -129,6 +132,11 @@ export async function resumedRecord(record: MachineRecord, request: MachineReque
     ['--pod-cidr', record.settings.podCidr, init?.podCidr],
     ['--service-cidr', record.settings.serviceCidr, init?.serviceCidr],
     ['--virtual-ip', record.settings.virtualAddress ?? 'none', init?.virtualIp],
+    [
+      '--behind-nat',
+      record.isBehindNat ? 'on' : 'off',
+      request.type === 'join' && request.isBehindNat ? 'on' : undefined,
+    ],
   ];
   throwOnProblems(
     fixed

@@ -12,6 +12,7 @@ import { OperatingError, errorCodeOf, errorMessageOf, syncDirectory, shellWord }
 import { runProgram } from '@flotilla/base/child-process';
 import {
   type MachineRecord,
+  type StateDirectory,
   findLastingProblem,
   prepareStateDirectory,
   readMachineRecord,
@@ -53,6 +54,7 @@ import {
 } from './request.ts';
 import { resumeMachine } from './resume.ts';
 import { runtimeProblems, suggestContainerd } from './runtime-choice.ts';
+import { wantsTunnel, wireguardProblems } from '../system/tunnel.ts';
 
 export interface SetUpOptions extends MachineContext {
   readonly service: MachineService;
@@ -87,7 +89,11 @@ export async function setUpMachine(request: MachineRequest, options: SetUpOption
   if (known && given !== undefined && given !== record.address && isIP(given) !== 0)
     options.report(`this machine does not have the address ${given}, and keeps ${record.address}`);
   const joinString = request.type === 'init' ? await workerJoinString(record, options) : undefined;
-  return { record, joinString, firewallAdvice: describePortsToOpen(await readFirewallSite(record)) };
+  return {
+    record,
+    joinString,
+    firewallAdvice: record.isBehindNat ? [] : describePortsToOpen(await readFirewallSite(record, state)),
+  };
 }
 
 async function checkConfig(request: MachineRequest, { report }: SetUpOptions): Promise<CheckedConfig | undefined> {
@@ -158,7 +164,7 @@ async function takeOver(known: MachineRecord, request: MachineRequest, options: 
 async function checkMachine(
   request: MachineRequest,
   earlier: MachineRecord | undefined,
-  { state, clock, report }: SetUpOptions,
+  { state, clock, report, config }: SetUpOptions & { readonly config: CheckedConfig | undefined },
 ): Promise<void> {
   const runtime = request.runtime ?? earlier?.runtime ?? { type: 'sandbox' };
   const allowsCni = earlier ? earlier.ignoresCni !== true : request.allowsCni === true;
@@ -170,9 +176,9 @@ async function checkMachine(
   preflight.throwOnProblems([
     ...(earlier ? [] : [...preflight.directoryProblems(state), ...preflight.nameProblems(chooseNodeName(request))]),
     ...preflight.clockProblems(clock.wallMs()),
-    // UDP ports are not checked on a resumed attempt, because the earlier attempt's VXLAN device may still hold its
-    // port.
+    // UDP ports are not checked on a resumed attempt, because the earlier attempt's tunnel may still hold its port.
     ...(await preflight.portProblems(ports.filter(({ protocol }) => !earlier || protocol === 'tcp'))),
+    ...(wantsTunnel({ ignoresCni: !allowsCni }, config?.config) ? await wireguardProblems() : []),
     ...(await runtimeProblems(runtime, { isResumed: earlier !== undefined, allowsCni })),
   ]);
   const warning = runtime.type === 'containerd' ? await checkRunc() : undefined;
@@ -245,7 +251,7 @@ async function complete(options: SetUpOptions): Promise<void> {
     signal,
     waits,
   };
-  if (record.origin === 'join') options.report(await checkPodNetwork(node).catch(blameFirewall(record)));
+  if (record.origin === 'join') options.report(await checkPodNetwork(node).catch(blameFirewall(record, state)));
   // This check is skipped for a restore, which must not be rolled back just because restored objects block pod traffic.
   if (record.backupId === undefined) await checkPodServices(record, options);
   await labelServer(record, options);
@@ -256,10 +262,12 @@ async function complete(options: SetUpOptions): Promise<void> {
   rmSync(claimFile, { force: true });
 }
 
-function blameFirewall(record: MachineRecord): (error: unknown) => Promise<never> {
+function blameFirewall(record: MachineRecord, state: StateDirectory): (error: unknown) => Promise<never> {
   return async (error) => {
     if (errorCodeOf(error) !== 'POD_NETWORK_BLOCKED') throw error;
-    throw withAdvice(error, adviseOpeningTunnel(await readFirewallSite(record), countTunnelPackets()));
+    if (record.isBehindNat) throw error;
+    const site = await readFirewallSite(record, state);
+    throw withAdvice(error, adviseOpeningTunnel(site, countTunnelPackets()));
   };
 }
 

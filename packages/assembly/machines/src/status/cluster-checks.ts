@@ -26,6 +26,7 @@ import { configFindings } from '../config/agreement.ts';
 import type { MachineContext } from '../context.ts';
 import { statusReport } from '../trust/objects.ts';
 import { checkVirtualAddress } from './virtual-address.ts';
+import { tunnelFindings } from './tunnel-findings.ts';
 
 const dayMs = 86_400_000;
 /**
@@ -50,6 +51,7 @@ export function checkMachines(
       "the store's members": async () => memberFindings(await getMembers()),
       ...commonChecks(context, (all) => [
         ...configFindings(all),
+        ...tunnelFindings(all),
         ...all.flatMap((node) => certificateFindings(node, clock.wallMs())),
       ]),
       'the virtual address': (signal) => checkVirtualAddress({ ...context, signal }),

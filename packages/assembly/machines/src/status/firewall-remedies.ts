@@ -1,14 +1,19 @@
 /** Extends the remedies of findings about blocked ports with the exact commands for this machine's firewall. */
 import type { Finding } from '@flotilla/api';
 import { timeoutSignal, unlessAborted } from '@flotilla/base';
-import { dataPlanePorts } from '../requirements.ts';
+import { podNetworks } from '@flotilla/network';
 import { machinePorts } from '../spec.ts';
 import { type Firewall, type PortRange, activeFirewall, commandsToOpen } from '../system/firewall.ts';
 
 interface Machines {
   /** The name of this machine's node. */
   readonly nodeName: string;
-  readonly nodes: readonly { readonly name: string; readonly role: string; readonly address: string }[];
+  readonly nodes: readonly {
+    readonly name: string;
+    readonly role: string;
+    readonly address: string;
+    readonly isEncrypted?: boolean;
+  }[];
 }
 
 const firewallTimeoutMs = 5_000;
@@ -46,7 +51,8 @@ function neededOpening(
   const isOwn = subject === `node/${nodeName}`;
   if (code === 'pod-network-blocked') {
     const senders = others.filter(({ name }) => isOwn || subject === `node/${name}`);
-    return opening({ protocol: 'udp', port: dataPlanePorts.vxlan }, senders);
+    const { port } = nodes.some(({ isEncrypted }) => isEncrypted) ? podNetworks.encrypted : podNetworks.plain;
+    return opening({ protocol: 'udp', port }, senders);
   }
   if (isOwn && code === 'api-server-blocked') return opening({ protocol: 'tcp', port: machinePorts.api }, others);
   if (!isOwn || code !== 'kubelet-unreachable') return undefined;

@@ -24,6 +24,8 @@ import { type MachineContext, requireRecord, migrateMachine } from '../context.t
 import { cniDirectory } from '../requirements.ts';
 import { settleCniChoice } from './cni-choice.ts';
 import { machineCatalog } from '../plan/catalog.ts';
+import { setStandInAddress } from '../system/addresses.ts';
+import { prepareTunnel } from '../system/tunnel.ts';
 import { noteForwarding } from '../system/forwarding.ts';
 import { startShutdownUnit } from '../system/systemd-units.ts';
 import { type AddressFollower, createAddressFollower } from './follow-address.ts';
@@ -55,6 +57,7 @@ export async function runMachine(context: MachineContext): Promise<void> {
   markAsOriginal(state);
   settleCniChoice(state, firstRecord, cniDirectory);
   noteForwarding();
+  await setStandInAddress(firstRecord, 'present');
   const fd = openSync(state.log('supervisor'), 'a', 0o600);
   const logger = createLogger({ component: 'supervisor', level: 'info', fd });
   // All of the machine's processes inherit this OOM score. Containers do not, because the runtime sets their score from
@@ -87,6 +90,7 @@ interface SupervisorContext extends MachineContext {
 async function runAtAddress(record: MachineRecord, context: SupervisorContext): Promise<void> {
   const { state, clock, env, report, logger, configProblem } = context;
   const spec = { ...(await readMachineSpec(state, record)), configProblem };
+  await prepareTunnel(record, context);
   const running = runningRecord({ spec, state, outputs: {} }, state.machine);
   const lastExits = new Map<string, string>();
   let ready = false;

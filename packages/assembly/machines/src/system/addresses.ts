@@ -1,5 +1,5 @@
 /** Reads a machine's IPv4 addresses and routes, and chooses the address at which other machines reach it. */
-import { OperatingError, cidrsOverlap, ipv4Number, isInRanges, parseIpv4Range } from '@flotilla/base';
+import { OperatingError, cidrsOverlap, ipv4Number, parseIpv4Range } from '@flotilla/base';
 import { type ClusterSettings, type IpRoute, type MachineRecord, queryIp } from '@flotilla/cluster';
 
 export type OwnAddress = Pick<MachineRecord, 'address' | 'interface'>;
@@ -34,6 +34,21 @@ export async function ownAddresses(): Promise<readonly OwnAddress[]> {
   return (await assignedAddresses()).map((one) => ({ address: one.address, interface: one.interface }));
 }
 
+/**
+ * The IPv4 address of a worker that has only IPv6, for its pods' gateway and its own programs. It never leaves the machine,
+ * and is from the range that RFC 7335 reserves for that.
+ */
+const standInAddress: OwnAddress = { address: '192.0.0.2', interface: 'flotilla-self' };
+
+/** Creates or deletes the link with {@link standInAddress}, if the machine uses that address. Idempotent. */
+export async function setStandInAddress(own: OwnAddress, state: 'present' | 'absent'): Promise<void> {
+  if (own.interface !== standInAddress.interface) return;
+  if (state === 'absent') return void (await queryIp('link', 'delete', own.interface));
+  // A bridge without ports is a link that every kernel with containers can make.
+  await queryIp('link', 'add', own.interface, 'up', 'type', 'bridge');
+  await queryIp('address', 'replace', `${own.address}/32`, 'dev', own.interface);
+}
+
 interface AddressChoice {
   /** The value of `--address`: an address, or the name of an interface. */
   readonly given: string | undefined;
@@ -61,6 +76,10 @@ export async function chooseAddress({ given, peer }: AddressChoice): Promise<Own
     const named = all.find((own) => own.address === given || own.interface === given);
     if (!named) throw unknown(`--address ${given} is not an address or interface of this machine`);
     return { ...named, why: 'as --address says' };
+  }
+  if (peer?.startsWith('[') === true) {
+    const own = await sourceAddress(all);
+    return own ? { ...own, why: 'which has the default route' } : { ...standInAddress, why: 'for lack of IPv4' };
   }
   const routed = await sourceAddress(all, peer);
   if (routed) return { ...routed, why: peer === undefined ? 'which has the default route' : `which leads to ${peer}` };
@@ -102,14 +121,6 @@ export async function overlappingRanges(
     const on = route?.dev === undefined ? '' : ` on ${route.dev}`;
     return route ? `the ${name} range ${cidr} overlaps this machine's network ${route.dst}${on}` : [];
   });
-}
-
-/**
- * Returns the router through which this machine reaches `peer` from a private address. Such a router may do NAT.
- */
-export async function findPossibleNatRouter(peer: string): Promise<string | undefined> {
-  const [{ gateway, prefsrc = '' } = {}] = await queryIp<IpRoute>('route', 'get', peer);
-  return isInRanges(prefsrc, ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10']) ? gateway : undefined;
 }
 
 function hides(cidr: string, { dst, gateway }: IpRoute): boolean {

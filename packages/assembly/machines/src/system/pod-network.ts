@@ -1,14 +1,32 @@
 /** Checks a machine's pod network for `flotilla join`, and removes it for `flotilla leave`. */
 import { readFileSync, rmSync } from 'node:fs';
-import { type Node, internalAddressOf, isReady, nodeVolumesPath, nodes, probeAddressIn } from '@flotilla/api';
+import {
+  type Node,
+  internalAddressOf,
+  isBehindNat,
+  isReady,
+  nodeVolumesPath,
+  nodes,
+  probeAddressIn,
+  readTunnelReport,
+} from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { type Dial, OperatingError, dialTcp, errorCodeOf, systemClock, timeoutSignal } from '@flotilla/base';
 import { type Round, type WaitContext, findLastingProblem, waitUntil } from '@flotilla/cluster';
 import { createSocketFactory } from '@flotilla/linux';
-import { answersProbe, cniConfigFile, probeNamespace, removeMachineNetwork } from '@flotilla/network';
-import { cniDirectory, dataPlanePorts, policiesLoadedFile } from '../requirements.ts';
+import {
+  type PodNetwork,
+  answersProbe,
+  cniConfigFile,
+  describePort,
+  podNetworkOf,
+  podNetworks,
+  probeNamespace,
+  removeMachineNetwork,
+} from '@flotilla/network';
+import { hasOwnKubelet } from '@flotilla/status';
+import { cniDirectory, policiesLoadedFile } from '../requirements.ts';
 import { machinePorts } from '../spec.ts';
-import { findPossibleNatRouter } from './addresses.ts';
 
 export interface PodNetworkCheck extends Omit<WaitContext, 'clock'> {
   /** Path of the node's kubeconfig. */
@@ -44,13 +62,14 @@ export async function checkPodNetwork({
   const client = createApiClient({ ...(await loadKubeconfig(kubeconfig)), transport: 'rest' });
   const sockets = createSocketFactory([`--net=/run/netns/${probeNamespace}`]);
   const context = { ...waiting, clock: systemClock };
+  let all: readonly Node[] = [];
   let peers: readonly Node[] = [];
   let stopped: readonly Node[] = [];
   let cutOff: readonly Node[] = [];
   const whoIsSilent = async ({ measure }: Round): Promise<string | undefined> => {
     // `measure` extends the network check's timeout if this call is slow, so that a slow cluster is not mistaken for a
     // blocked port.
-    const all = await measure(listNodes(client, context));
+    all = await measure(listNodes(client, context));
     peers = all.filter((node) => node.metadata.name !== nodeName && isReadyHost(node));
     const silent = await silentAmong(peers, sockets.dial);
     const areStopped = await Promise.all(silent.map(isKubeletStopped));
@@ -60,9 +79,10 @@ export async function checkPodNetwork({
   };
   try {
     const problem = await findLastingProblem(context, whoIsSilent, { stallMs, pollMs: 100, retries: () => false });
+    const [own, network] = [all.find(({ metadata }) => metadata.name === nodeName), podNetworkOf(all)];
     if (problem !== undefined)
-      throw new OperatingError('POD_NETWORK_BLOCKED', `${problem}: ${await adviseOnSilence(cutOff)}`);
-    return describeSuccess(peers, stopped);
+      throw new OperatingError('POD_NETWORK_BLOCKED', `${problem}: ${adviseOnSilence(own, network)}`);
+    return describeSuccess(peers, stopped, network);
   } finally {
     sockets.close();
     client.close();
@@ -87,7 +107,7 @@ async function listNodes(client: ApiClient, context: WaitContext): Promise<reado
  * lack the network namespace that answers Flotilla's connectivity probes.
  */
 function isReadyHost(node: Node): boolean {
-  return isReady(node) && node.status?.nodeInfo?.kubeletVersion.includes('+flotilla') === true;
+  return isReady(node) && hasOwnKubelet(node);
 }
 
 async function silentAmong(peers: readonly Node[], dial: Dial): Promise<readonly Node[]> {
@@ -113,20 +133,20 @@ async function isKubeletStopped(node: Node): Promise<boolean> {
   }
 }
 
-function describeSuccess(peers: readonly Node[], stopped: readonly Node[]): string {
+function describeSuccess(peers: readonly Node[], stopped: readonly Node[], network: PodNetwork): string {
   if (peers.length === 0) return 'no other node is Ready, so the pod network was not checked';
   const namesOf = (some: readonly Node[]): string => some.map(({ metadata }) => metadata.name).join(', ');
   const reached = peers.filter((peer) => !stopped.includes(peer));
   return [
     ...(reached.length > 0 ? [`pods reach the pods of ${namesOf(reached)}`] : []),
-    ...(stopped.length > 0 ? [describeStopped(namesOf(stopped))] : []),
+    ...(stopped.length > 0 ? [describeStopped(namesOf(stopped), network)] : []),
   ].join('; ');
 }
 
-function describeStopped(names: string): string {
+function describeStopped(names: string, network: PodNetwork): string {
   return (
     `pods do not reach the pods of ${names}, where Flotilla seems to be stopped. If it is running there, a firewall ` +
-    `rejects this machine: open UDP port ${dataPlanePorts.vxlan} (VXLAN) between the machines, in both directions`
+    `rejects this machine: open ${describePort(network)} between the machines, in both directions`
   );
 }
 
@@ -135,23 +155,18 @@ function blocked(nodeName: string, silent: readonly Node[]): string {
   return `pods on ${nodeName} do not reach pods on ${names}`;
 }
 
-/**
- * Names the likely cause of nodes that do not reply. The other machines probe this one continuously, so behind NAT none
- * of their packets arrives.
- */
-async function adviseOnSilence([silent]: readonly Node[]): Promise<string> {
-  const port = `UDP port ${dataPlanePorts.vxlan} (VXLAN)`;
-  const peer = silent && internalAddressOf(silent);
-  const router = peer === undefined || countTunnelPackets() > 0 ? undefined : await findPossibleNatRouter(peer);
-  if (router === undefined) return `open ${port} between the machines, in both directions`;
-  return (
-    `this machine seems to be behind NAT, at the router ${router}, and machines must reach each other without NAT. ` +
-    `Connect them with a VPN such as WireGuard, and give --address the VPN's address. If there is no NAT, ${port} is blocked on the way`
-  );
+function adviseOnSilence(own: Node | undefined, network: PodNetwork): string {
+  const problem = own && readTunnelReport(own)?.problem;
+  if (problem !== undefined) return problem;
+  if (own && isBehindNat(own)) return `open ${describePort(network)} of the servers for this machine's site`;
+  return `open ${describePort(network)} between the machines, in both directions`;
 }
 
+/** Returns how many packets have arrived through this machine's tunnels. */
 export function countTunnelPackets(): number {
-  return Number(/^ *flotilla-vxlan: *\d+ +(\d+)/m.exec(readFileSync('/proc/net/dev', 'utf8'))?.[1] ?? 0);
+  const counters = readFileSync('/proc/net/dev', 'utf8');
+  const count = ({ link }: PodNetwork) => Number(new RegExp(`^ *${link}: *\\d+ +(\\d+)`, 'm').exec(counters)?.[1] ?? 0);
+  return count(podNetworks.encrypted) + count(podNetworks.plain);
 }
 
 /**

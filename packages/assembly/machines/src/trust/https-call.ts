@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { OperatingError, isRecord, readBytes } from '@flotilla/base';
+import { apiServerName } from '@flotilla/cluster';
 import { serverUnavailable } from '../retry.ts';
 
 export interface HttpsCall {
@@ -25,6 +26,8 @@ export interface HttpsResponse {
   readonly status: number;
   /** The server's time from the `Date` header, in milliseconds since the epoch. */
   readonly dateMs: number | undefined;
+  /** The address from which the request came, if the URL has asked a health endpoint for it. */
+  readonly source?: string | undefined;
   /** The parsed response body. Empty unless the response is a JSON object. */
   readonly body: Readonly<Record<string, unknown>>;
 }
@@ -48,7 +51,9 @@ export async function httpsCall({ url, authority, token, post, signal }: HttpsCa
     agent: false,
     signal,
     timeout: connectTimeoutMs,
-    ...(authority === undefined ? { rejectUnauthorized: false } : { ca: authority }),
+    ...(authority === undefined
+      ? { rejectUnauthorized: false }
+      : { ca: authority, ...(url.startsWith('https://[') && { servername: apiServerName }) }),
     ...(token !== undefined && { headers: { authorization: `Bearer ${token}` } }),
     ...(post && {
       method: 'POST',
@@ -70,10 +75,11 @@ export async function httpsCall({ url, authority, token, post, signal }: HttpsCa
   const text = (await readBytes(response, responseMaxBytes)).toString();
   const body: unknown =
     response.headers['content-type']?.startsWith('application/json') === true ? JSON.parse(text) : {};
-  const { date } = response.headers;
+  const { date, 'flotilla-source': source } = response.headers;
   return {
     status: response.statusCode ?? 0,
     dateMs: date === undefined ? undefined : Date.parse(date),
+    ...(typeof source === 'string' && { source }),
     body: isRecord(body) ? body : {},
   };
 }

@@ -5,12 +5,14 @@
 import { randomInt } from 'node:crypto';
 import {
   type Secret,
-  parseBootstrapToken,
   configMaps,
   endpointSlices,
-  secrets,
-  serverTokenHash,
+  nodes,
+  parseBootstrapToken,
   parseServerToken,
+  secrets,
+  serverLabel,
+  serverTokenHash,
   serverTokens,
 } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
@@ -19,6 +21,7 @@ import { type Round, type WaitContext, authorityHash, waitUntil } from '@flotill
 import { isTransient } from '../retry.ts';
 import { clusterInfo, flotillaConfig, readClusterInfo } from './cluster-info.ts';
 import { type MachineRole, formatJoinString } from './join-string.ts';
+import { externalApiServers } from '../clients/external-servers.ts';
 
 export type { MachineRole };
 
@@ -75,7 +78,10 @@ export async function createJoinString(request: TokenRequest): Promise<string> {
   const up = await eventually(request, 'an endpoint of the Service default/kubernetes', () => apiServers(api));
   const readSettings = async () => (await unlessNotFound(api.resource(configMaps).get(flotillaConfig)))?.data ?? {};
   const { virtualAddress } = await eventually(request, "the cluster's settings", readSettings);
-  const servers = new URL(server).hostname === virtualAddress ? [new URL(server).host, ...up] : up;
+  const own = new URL(server).hostname === virtualAddress ? [new URL(server).host, ...up] : up;
+  const listServers = () => api.resource(nodes).list({ labelSelector: serverLabel });
+  const external = role === 'worker' ? externalApiServers((await listServers()).items) : [];
+  const servers = [...new Set([...own, ...external])];
   const [id, secret] = [randomText(6), randomText(role === 'worker' ? 16 : 32)];
   const endMs = Date.now() + ttlMs;
   await api

@@ -25,5 +25,5 @@ function parseApiServers(text: string): readonly string[] {
 
 export function splitHostPort(server: string): { readonly host: string; readonly port: number } {
   const colon = server.lastIndexOf(':');
-  return { host: server.slice(0, colon), port: Number(server.slice(colon + 1)) };
+  return { host: server.slice(0, colon).replace(/^\[(.*)\]$/, '$1'), port: Number(server.slice(colon + 1)) };
 }

@@ -19,3 +19,18 @@ export function probeAddressIn(podCidrs: readonly string[] = []): string | undef
   const range = podCidrs.map(parseIpRange).find((one) => one?.family === 'IPv4');
   return range && ipText(range.last, 'IPv4');
 }
+
+/** Returns a node's own address in the tunnel between machines: the first address of its IPv4 pod CIDR. */
+export function tunnelAddressIn(podCidrs: readonly string[] = []): string | undefined {
+  const range = podCidrs.map(parseIpRange).find((one) => one?.family === 'IPv4');
+  return range && ipText(range.first, 'IPv4');
+}
+
+/**
+ * Returns true for a worker behind NAT. Its machine's address means nothing at other sites, so its `InternalIP` is its
+ * address in the tunnel, which only the cluster reaches.
+ */
+export function isBehindNat(node: Node): boolean {
+  const address = internalAddressOf(node);
+  return address !== undefined && address === tunnelAddressIn(node.spec.podCIDRs);
+}

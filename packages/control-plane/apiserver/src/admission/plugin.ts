@@ -43,6 +43,8 @@ export type Subject =
 export interface AdmissionAttributes {
   readonly subject: Subject;
   readonly user: User;
+  /** Returns the IP address from which the request came. Absent for the server's own writes. */
+  readonly sourceIp?: (() => string) | undefined;
   /** The operation of the request: a binding or an eviction is a CREATE of its subresource. */
   readonly operation: 'CREATE' | 'UPDATE' | 'DELETE' | 'CONNECT';
   /** True if the CREATE results from an update or a server-side apply of an object that did not exist. */

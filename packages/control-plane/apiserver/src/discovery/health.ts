@@ -1,10 +1,12 @@
 /**
  * Serves `/healthz`, `/livez` and `/readyz`. The response is `ok`, or a list of all checks with `?verbose`. Each check
- * also has its own subpath.
+ * also has its own subpath. With `?source`, the header `Flotilla-Source` tells the client from which address its request
+ * came, so that `flotilla join` can detect NAT.
  */
 import { errorMessageOf, timeoutSignal } from '@flotilla/base';
 import { type CheckResult, createHealthMetrics } from '@flotilla/base/metrics';
 import { type Answer, type Exchange, textAnswer } from '../http/exchange.ts';
+import { plainIp } from '../request/source.ts';
 
 /** A check throws if it fails. */
 export type HealthCheck = (signal: AbortSignal) => Promise<void> | void;
@@ -35,7 +37,7 @@ export function createHealth(readiness: Readonly<Record<string, HealthCheck>>): 
 
   return {
     slis: () => metrics.text(),
-    answer({ url, signal }) {
+    answer({ request, url, signal }) {
       const [, root = '', name] = /^(\/[^/]+)(?:\/([^/]+))?\/?$/.exec(url.pathname) ?? [];
       const checks = Object.hasOwn(checksOf, root) ? checksOf[root] : undefined;
       if (!checks) return undefined;
@@ -44,7 +46,9 @@ export function createHealth(readiness: Readonly<Record<string, HealthCheck>>): 
       const verbose = url.searchParams.has('verbose');
       return runChecks(asked, signal).then((results) => {
         metrics.record(root.slice(1), results);
-        return answerOf(root.slice(1), results, verbose);
+        const answer = answerOf(root.slice(1), results, verbose);
+        if (!url.searchParams.has('source')) return answer;
+        return { ...answer, headers: { ...answer.headers, 'flotilla-source': plainIp(request.socket.remoteAddress) } };
       });
     },
   };

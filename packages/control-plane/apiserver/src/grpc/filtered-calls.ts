@@ -18,6 +18,7 @@ import { createPendingCalls } from '../flow-control/pending-calls.ts';
 import type { RequestInfo } from '../request/attributes.ts';
 import type { Requester } from '../request/user.ts';
 import { toRpcError, errorToStatus } from './errors.ts';
+import { plainIp } from '../request/source.ts';
 
 type Admit = NonNullable<RpcServerOptions['admit']>;
 type Metadata = Parameters<Admit>[2];
@@ -202,7 +203,7 @@ function headOf(context: CallContext, metadata: Metadata): CallHead {
     impersonation: impersonationOf(metadata),
     credentials: () => callCredentials(context),
     source: () => ({
-      sourceIp: context.peer.replace(/:[0-9]+$/u, ''),
+      sourceIp: plainIp(context.peer.replace(/:[0-9]+$/u, '')),
       userAgent: context.metadata('user-agent') ?? '',
     }),
   };

@@ -46,6 +46,7 @@ import type { Dispatch } from '../subresources/dispatch.ts';
 import { errorToStatus } from './errors.ts';
 import type { FilteredCalls } from './filtered-calls.ts';
 import { type ResourceInfo, type ResourceMessage, type ServedResources, resourceResolver } from './resource-info.ts';
+import type { CallHead } from '../filters/chain.ts';
 
 export interface ResourcesService extends ServedResources {
   readonly calls: FilteredCalls;
@@ -91,6 +92,7 @@ interface TimedCall {
 interface ResourceCall extends Authorized<ResourceInfo> {
   readonly signal: AbortSignal;
   readonly hold: Seat['hold'] | undefined;
+  readonly head?: CallHead;
 }
 
 interface Result<Response> {
@@ -168,7 +170,7 @@ async function serve<Response>(
       code = 200,
       response,
       bytes,
-    } = await handle({ user, impersonator, info, audited, signal, hold: call.seat?.hold });
+    } = await handle({ user, impersonator, info, audited, signal, hold: call.seat?.hold, head: call.head });
     request.responseBytes = bytes;
     if (audited) await audited.complete(code);
     request.complete(code);
@@ -415,12 +417,16 @@ function discover({ registry, namedGroups }: ResourcesService): flotilla.v1.IDis
   return { documents: lists.map((document) => Buffer.from(stringifyExactJson(document))) };
 }
 
-function writeContext(message: WriteMessage, { user, impersonator, signal, audited }: ResourceCall): WriteContext {
+function writeContext(
+  message: WriteMessage,
+  { user, impersonator, signal, audited, head }: ResourceCall,
+): WriteContext {
   const fieldValidation = parseFieldValidation(message.field_validation ?? '');
   return {
     user,
     impersonator,
     signal,
+    sourceIp: head && (() => head.source().sourceIp),
     fence: fenceOf(message.fence),
     dryRun: message.dry_run ?? false,
     options: givenOptions({ fieldManager: message.field_manager, fieldValidation: message.field_validation }),

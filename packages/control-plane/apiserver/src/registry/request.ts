@@ -21,6 +21,8 @@ export interface RequestContext extends Requester {
 }
 
 export interface WriteContext extends RequestContext {
+  /** Returns the IP address from which the request came. Absent for the server's own writes. */
+  readonly sourceIp?: (() => string) | undefined;
   readonly fence: Fence | undefined;
   readonly dryRun: boolean;
   readonly fieldValidation: FieldValidation;

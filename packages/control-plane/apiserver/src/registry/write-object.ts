@@ -203,11 +203,12 @@ export type AdmittedRequest = Pick<AdmissionAttributes, 'operation' | 'subresour
 export function admissionAttributes(
   { operation, subresource, isCreatedByUpdate = false }: AdmittedRequest,
   { target, object, current }: { readonly target: Target } & Pick<AdmissionAttributes, 'object' | 'current'>,
-  { user, dryRun, options, isConsequence, warn, annotate }: WriteContext,
+  { user, sourceIp, dryRun, options, isConsequence, warn, annotate }: WriteContext,
 ): AdmissionAttributes {
   return {
     subject: { type: isConsequence === true ? 'consequence' : 'write' },
     user,
+    sourceIp,
     operation,
     isCreatedByUpdate,
     options,

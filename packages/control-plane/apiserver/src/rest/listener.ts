@@ -23,6 +23,7 @@ import { toFailure, plainFailure } from '../request/failure.ts';
 import { inLockstep } from '../request/scheduler.ts';
 import type { KnownHosts } from './known-hosts.ts';
 import type { RouteRequest, Route } from './router.ts';
+import { plainIp } from '../request/source.ts';
 
 export interface ListenerOptions {
   readonly hosts: KnownHosts;
@@ -124,7 +125,7 @@ function headOf({ hosts, frontProxies }: ListenerOptions, request: HttpRequest, 
       if (!hosts.has(headers.host)) throw misdirected(headers.host);
       return requestCredentials(request, frontProxies);
     },
-    source: () => ({ sourceIp: request.socket.remoteAddress ?? '', userAgent: headers['user-agent'] ?? '' }),
+    source: () => ({ sourceIp: plainIp(request.socket.remoteAddress), userAgent: headers['user-agent'] ?? '' }),
   };
 }
 

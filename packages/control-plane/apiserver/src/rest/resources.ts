@@ -41,6 +41,7 @@ import { acceptsGzip } from '../http/send.ts';
 import { isTakenOver } from '../http/upgrade.ts';
 import { warningHeaders } from '../http/warnings.ts';
 import type { Fence } from '../elections/fence.ts';
+import { plainIp } from '../request/source.ts';
 
 export interface ResourcesOptions {
   readonly registry: Registry;
@@ -250,6 +251,7 @@ class ResourceRequest {
       user,
       impersonator,
       signal,
+      sourceIp: () => plainIp(request.socket.remoteAddress),
       fence: fenceOf(request.headers),
       dryRun: parseDryRun(this.#query),
       fieldValidation: parseFieldValidation(this.#query.get('fieldValidation')),

@@ -9,6 +9,7 @@ import {
   type Node,
   type Service,
   internalAddressOf,
+  isBehindNat,
   isPublicAddress,
   isReady,
   publicAddressesOf,
@@ -123,7 +124,8 @@ function addressesFor(
   virtualAddress: string | undefined,
 ): readonly string[] {
   const { loadBalancerIP = '', externalTrafficPolicy } = spec;
-  const internal = nodes.flatMap((node) => internalAddressOf(node) ?? []).sort();
+  const dialable = nodes.every(isBehindNat) ? nodes : nodes.filter((node) => !isBehindNat(node));
+  const internal = dialable.flatMap((node) => internalAddressOf(node) ?? []).sort();
   const reported = nodes.flatMap(publicAddressesOf);
   if (loadBalancerIP !== '') {
     if ([virtualAddress, ...internal, ...reported].includes(loadBalancerIP)) return [loadBalancerIP];

@@ -27,6 +27,11 @@ export interface NodeClient {
   readonly client: ApiClient;
   /** Returns the API server address and the credential that the client currently uses. */
   readonly access: () => GrpcAccess;
+  /** Returns the certificates of a node that has the given addresses. */
+  readonly certificatesFor: (addresses: readonly string[]) => NodeCertificates;
+}
+
+interface NodeCertificates {
   /**
    * A serving certificate saved by an earlier run, which the kubelet's server starts with. If undefined, the server
    * uses the certificate from the flags.
@@ -48,9 +53,8 @@ export async function openNodeClient(flags: KubeletFlags, input: NodeInput): Pro
   const place = { nodeName, directory: flags['cert-dir'] ?? join(flags['root-dir'], 'pki') };
   const certificate = clientCertificate(place);
   const credential = await joinCluster({ kubeconfig, bootstrapKubeconfig, transport, certificate, logger });
-  const good = { authorities, nowMs: Date.now() };
   const renewsClient = flags['rotate-certificates'] || bootstrapKubeconfig !== undefined;
-  const kept = renewsClient ? keptCertificate(certificate, good) : undefined;
+  const kept = renewsClient ? keptCertificate(certificate, { authorities, nowMs: Date.now() }) : undefined;
   let tls = credential.tls && { ...credential.tls, ...(kept && { cert: kept.certificate, key: kept.key }) };
   const { client, renew: renewClient } = createRenewableClient({
     ...credential,
@@ -64,24 +68,29 @@ export async function openNodeClient(flags: KubeletFlags, input: NodeInput): Pro
     tls &&= { ...tls, ...pair };
     renewClient(pair);
   };
-  const serving = servingCertificate(place, [nodeName, ...flags['node-ip'].split(',')]);
-  const servesOwn = flags['rotate-server-certificates'];
-  // Check the saved serving certificate's issuer only if `--tls-cert-file` is set. Without that flag, the certificate
-  // may come from a CA that only the API server trusts.
-  const issuers = flags['tls-cert-file'] === undefined ? undefined : authorities;
-  const keptServing = servesOwn ? keptCertificate(serving, { ...good, authorities: issuers }) : undefined;
+  const certificatesFor = (addresses: readonly string[]): NodeCertificates => {
+    const serving = servingCertificate(place, [nodeName, ...addresses]);
+    const servesOwn = flags['rotate-server-certificates'];
+    // Check the saved serving certificate's issuer only if `--tls-cert-file` is set. Without that flag, the certificate
+    // may come from a CA that only the API server trusts.
+    const issuers = flags['tls-cert-file'] === undefined ? undefined : authorities;
+    const keptServing = servesOwn ? keptCertificate(serving, { nowMs: Date.now(), authorities: issuers }) : undefined;
+    return {
+      keptServing: keptServing && { cert: keptServing.certificate, key: keptServing.key },
+      ownCertificates: {
+        client: renewsClient
+          ? { certificate, kept, onRenewed: (pair) => renew({ cert: pair.certificate, key: pair.key }) }
+          : undefined,
+        serving: servesOwn ? { certificate: serving, kept: keptServing } : undefined,
+      },
+    };
+  };
   return {
     // Also watch the kubeconfig: the kubelet cannot rotate an expired certificate, but the program that wrote the
     // kubeconfig can replace it.
     client: withCertificateRenewal(kubeconfig, credential, { client, renew }),
     access: () => accessTo({ ...credential, tls }),
-    keptServing: keptServing && { cert: keptServing.certificate, key: keptServing.key },
-    ownCertificates: {
-      client: renewsClient
-        ? { certificate, kept, onRenewed: (pair) => renew({ cert: pair.certificate, key: pair.key }) }
-        : undefined,
-      serving: servesOwn ? { certificate: serving, kept: keptServing } : undefined,
-    },
+    certificatesFor,
   };
 }
 

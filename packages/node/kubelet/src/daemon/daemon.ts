@@ -201,8 +201,10 @@ interface KubeletParts {
 /** Opens the runtime, and starts the kubelet with its shutdown socket and its health port. */
 async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<StartedDaemon> {
   const { host, settings, choice, network, node, tls, clock } = parts;
-  const { nodeName, clusterId, nodeAddress, podCidr, ipv6, metrics, logger } = choice;
+  const { nodeName, clusterId, podCidr, ipv6, metrics, logger } = choice;
   const { client } = node;
+  const nodeAddress = network.reportedAddress ?? choice.nodeAddress;
+  const { keptServing, ownCertificates } = node.certificatesFor([nodeAddress, ...(ipv6 ? [ipv6.nodeAddress] : [])]);
   // If the pods would be killed together with this process anyway, stop them gracefully before it exits.
   const stopPodsOnClose = flags['stop-pods-on-exit'] || (flags.runtime === 'sandbox' && flags['end-pods-when-killed']);
   const shutdownMs = settings.shutdownPeriods.reduce((sum, { graceSeconds }) => sum + graceSeconds * 1_000, 0);
@@ -246,14 +248,14 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
     server: {
       host: flags.address,
       port: flags.port,
-      tls: { ...tls, ...node.keptServing },
+      tls: { ...tls, ...keptServing },
       authorizationMode: flags['authorization-mode'] === 'AlwaysAllow' ? 'AlwaysAllow' : 'Webhook',
       servesNodeLogs: flags['enable-system-log-handler'],
       anonymousAuth: flags['anonymous-auth'],
       report: reporter.report,
       flags,
     },
-    ownCertificates: node.ownCertificates,
+    ownCertificates,
     metrics,
     ...settings,
     maxPods: flags['max-pods'],

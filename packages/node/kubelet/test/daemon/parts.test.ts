@@ -35,10 +35,10 @@ async function openClient(t: Test, line: string, nodeIp = '10.0.0.5') {
     notAfter: new Date('2049-01-01'),
   });
   const root = createDirectory(t, { kubeconfig, 'pki/kubelet-server-current.pem': `${pair.certificate}\n${pair.key}` });
-  const flags = parseFlags(`--kubeconfig=${root}/kubeconfig --root-dir=${root} --node-ip=${nodeIp} ${line}`);
+  const flags = parseFlags(`--kubeconfig=${root}/kubeconfig --root-dir=${root} ${line}`);
   const node = await openNodeClient(flags, { ...facts, authorities: (await selfSignedCertificate()).certificate });
   node.client.close();
-  return { ...node, root, pair };
+  return { ...node.certificatesFor(nodeIp.split(',')), root, pair };
 }
 
 void t.test(

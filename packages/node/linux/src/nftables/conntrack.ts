@@ -1,4 +1,4 @@
-/** Lists and deletes the conntrack entries of this network namespace. Each call reads the kernel's table once. */
+/** Lists, deletes and pins the conntrack entries of this network namespace. Each call reads the kernel's table once. */
 import { OperatingError, ipFamilyOf, ipNumber, ipText } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { perlProgram } from '../perl/programs.ts';
@@ -35,8 +35,17 @@ export async function deleteConnectionsOf(addresses: readonly string[]): Promise
   await run('delete', addresses.map(toHex));
 }
 
+/**
+ * Lets masqueraded IPv4 connections survive a change of their route. The kernel deletes the entry of such a connection
+ * when it leaves through another link, so each entry is replaced by one with the same, but fixed, source address.
+ * @param addresses an entry is replaced if it leads to one of these addresses, or is masqueraded as one
+ */
+export async function pinMasqueradedConnections(addresses: readonly string[]): Promise<void> {
+  await run('pin', addresses.map(toHex));
+}
+
 /** @throws OperatingError `CONNTRACK_FAILED` if the kernel refuses */
-async function run(mode: 'list' | 'delete', keys: readonly string[]): Promise<readonly string[]> {
+async function run(mode: 'list' | 'delete' | 'pin', keys: readonly string[]): Promise<readonly string[]> {
   if (keys.length === 0) return [];
   const command = ['perl', '-e', perlProgram('connections'), mode];
   const { code, stdout, stderr } = await runProgram(command, { env: toolEnvironment(), input: keys.join('\n') });

@@ -15,7 +15,7 @@
  */
 import { probeAddressIn } from '@flotilla/api';
 import { firewallMarks } from '@flotilla/linux';
-import { probeNamespace, tunnel } from './kernel-network.ts';
+import { probeNamespace, vxlan, wireguard } from './kernel-network.ts';
 import { type LinkRuleInput, fromPod } from './link-rules.ts';
 
 export const admissionTable = 'ip flotilla-admission';
@@ -44,7 +44,8 @@ export function admissionRules(input: AdmissionRuleInput): string {
 chain arriving {
   type filter hook prerouting priority -120
   ${isReturned} meta l4proto udp ip frag-off set 0 comment "dup forbids fragmentation"
-  iifname { "lo", "${tunnel.name}", "${probeNamespace}" } accept
+  iifname { "lo", "${vxlan.name}", "${probeNamespace}" } accept
+  iifname "${wireguard.name}" ip saddr ${pods} accept
   ${fromPod(input)} accept
   ip saddr ${pods} drop comment "the firewall trusts these addresses"
   ct state new ct mark set ct mark | ${unchecked}

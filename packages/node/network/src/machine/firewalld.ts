@@ -89,6 +89,25 @@ export async function trustInFirewalld(range: string, ports: readonly number[]):
 }
 
 /**
+ * Puts a link into the zone of the machine's uplink, so that the same rules apply to what other machines send through it.
+ * The change is not permanent.
+ * @returns a description of each change made
+ * @throws OperatingError `NETWORK_SETUP_FAILED` if a command fails
+ */
+export async function shareZone(link: string, uplink: string): Promise<readonly string[]> {
+  const rules = (await runTool(['nft', 'list', 'table', 'inet', 'firewalld'])).split('\n');
+  const findZone = (name: string): string | undefined =>
+    rules
+      .filter((rule) => rule.includes(`iifname "${name}" `))
+      .flatMap((rule) => /(?:goto|jump) filter_IN_(?!policy_)(\S+)/.exec(rule)?.[1] ?? [])[0];
+  const zone = findZone(uplink);
+  if (zone === undefined || findZone(link) === zone) return [];
+  const change = ['firewall-cmd', `--zone=${zone}`, `--change-interface=${link}`];
+  await runTool(change);
+  return [change.join(' ')];
+}
+
+/**
  * Undoes {@link trustInFirewalld}, even while firewalld is stopped. Idempotent.
  * @throws OperatingError `NETWORK_SETUP_FAILED` if a command fails
  */

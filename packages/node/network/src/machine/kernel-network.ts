@@ -4,14 +4,19 @@ import { runTool } from './run-tool.ts';
 
 /** The route protocol number that identifies the kubelet's routes to other nodes. */
 export const routeProtocol = '244';
-export const tunnel = { name: 'flotilla-vxlan', port: 4789, id: 244 } as const;
+export const vxlan = { name: 'flotilla-vxlan', port: 4789, id: 244 } as const;
+/**
+ * The link of the WireGuard tunnel. Its name and port are not the usual ones, which an administrator's own tunnel may
+ * have. The overhead is that of WireGuard over IPv6.
+ */
+export const wireguard = { name: 'flotilla-wg', port: 10_244, overheadBytes: 80 } as const;
 /**
  * The name of the network namespace that holds the node's probe address (which other nodes use for health checks), and
  * of the link to that namespace.
  */
 export const probeNamespace = 'flotilla-probe';
 /** The bytes that VXLAN encapsulation adds to a packet: the IPv4, UDP, VXLAN and Ethernet headers. */
-export const tunnelOverheadBytes = 50;
+export const vxlanOverheadBytes = 50;
 
 export interface NodeRanges {
   /** The node's IPv4 address. */
@@ -31,7 +36,7 @@ export interface Link {
   readonly address?: string;
   /** Identifies the network namespace of a veth's other end. */
   readonly link_netnsid?: number;
-  readonly linkinfo?: { readonly info_data?: Readonly<Record<string, unknown>> };
+  readonly linkinfo?: { readonly info_kind?: string; readonly info_data?: Readonly<Record<string, unknown>> };
   readonly addr_info: readonly { readonly local: string; readonly prefixlen: number; readonly scope: string }[];
 }
 
@@ -77,21 +82,28 @@ export async function readKernelNetwork(ownRanges: readonly string[]): Promise<K
     'neighbour show nud permanent',
     'address show',
   ];
-  const output = await runTool(['ip', '-json', '-details', '-batch', '-'], { input: `${queries.join('\n')}\n` });
-  const answers = output.trim().split('\n');
-  const links = parseList<Link>(answers.pop());
-  const neighbors = parseList<{ readonly dst: string; readonly dev: string }>(answers.pop());
-  const [nodeRoutes = [], ...podRoutes] = answers.map((answer) =>
-    parseList<KernelRoute & { readonly table?: string }>(answer).filter(({ table = 'main' }) => table === 'main'),
+  const answers = await queryNetwork<unknown[]>(queries);
+  const links = answers.pop() as readonly Link[];
+  const neighbors = answers.pop() as readonly { readonly dst: string; readonly dev: string }[];
+  const [nodeRoutes = [], ...podRoutes] = (answers as (KernelRoute & { readonly table?: string })[][]).map((routes) =>
+    routes.filter(({ table = 'main' }) => table === 'main'),
   );
-  const hasTunnel = links.some(({ ifname }) => ifname === tunnel.name);
+  const hasTunnel = links.some(({ ifname }) => ifname === vxlan.name);
   return {
     links,
     nodeRoutes,
     podRoutes: podRoutes.flat(),
-    neighbors: neighbors.filter(({ dev }) => dev === tunnel.name),
-    fdb: hasTunnel ? parseList(await runTool(['bridge', '-json', 'fdb', 'show', 'dev', tunnel.name])) : [],
+    neighbors: neighbors.filter(({ dev }) => dev === vxlan.name),
+    fdb: hasTunnel ? parseList(await runTool(['bridge', '-json', 'fdb', 'show', 'dev', vxlan.name])) : [],
   };
+}
+
+/** Runs several queries in one `ip` process, and returns the entries that each has listed. */
+export async function queryNetwork<Entries extends unknown[]>(
+  queries: readonly string[],
+): Promise<{ [Query in keyof Entries]: readonly Entries[Query][] }> {
+  const output = await runTool(['ip', '-json', '-details', '-batch', '-'], { input: `${queries.join('\n')}\n` });
+  return output.trim().split('\n').map(parseList) as { [Query in keyof Entries]: readonly Entries[Query][] };
 }
 
 function parseList<Entry>(json: string | undefined): readonly Entry[] {

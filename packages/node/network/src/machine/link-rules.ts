@@ -4,7 +4,7 @@
  * They can therefore be written before any pod starts, and also apply to links that already exist.
  */
 import { ipFamilyOf } from '@flotilla/base';
-import { type NodeRanges, tunnel } from './kernel-network.ts';
+import { type NodeRanges, vxlan } from './kernel-network.ts';
 
 export const linkTable = 'inet flotilla-links';
 export const arpTable = 'arp flotilla-links';
@@ -103,12 +103,12 @@ chain tracked {
  * rules see only the first.
  */
 function portChains(inEachFamily: InEachFamily): string {
-  const ports = `udp dport { ${tunnel.port}, 68, 546 }`;
+  const ports = `udp dport { ${vxlan.port}, 68, 546 }`;
   return `
 chain check-target {
   ${inEachFamily((ip, pods) => `${ip} daddr ${pods} accept`)}
   ${inEachFamily((ip, pods) => `${ip} saddr ${pods} drop`)}
-  udp dport ${tunnel.port} ct status dnat drop
+  udp dport ${vxlan.port} ct status dnat drop
 }
 chain passing {
   type filter hook forward priority -20
@@ -116,7 +116,7 @@ chain passing {
 }
 chain check-sender {
   ${inEachFamily((ip, pods) => `${ip} saddr ${pods} drop\n${ip} daddr ${pods} drop`)}
-  udp dport ${tunnel.port} ct status dnat drop
+  udp dport ${vxlan.port} ct status dnat drop
 }
 chain ending {
   type filter hook input priority -20

@@ -5,17 +5,23 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { firewallMarks } from '@flotilla/linux';
-import { type KernelNetwork, type Link, type NodeRanges, probeNamespace } from './kernel-network.ts';
+import { type KernelNetwork, type Link, type NodeRanges, probeNamespace, wireguard } from './kernel-network.ts';
 import type { LinkMaker } from './link-rules.ts';
 import { runScript, runTool } from './run-tool.ts';
 import { admissionRules, admissionTable } from './admission-rules.ts';
-import { trustInFirewalld } from './firewalld.ts';
+import { shareZone, trustInFirewalld } from './firewalld.ts';
 
 /**
  * The TCP ports of the machine that pods reach without a Service: the API server, the kubelet, and the metrics of the
  * proxy, the DNS server, the controller manager and the scheduler.
  */
-const portsForPods = [6443, 10_250, 10_249, 9153, 10_257, 10_259];
+export const portsForPods = [6443, 10_250, 10_249, 9153, 10_257, 10_259];
+
+/**
+ * The ports of the DNS server and the ingress controller. They are accepted from the WireGuard tunnel, because only nodes
+ * send through it, and the administrator may have opened them only for one link or subnet.
+ */
+const portsForNodes = [10_053, 10_080, 10_443];
 
 /** A chain as `nft --json` lists it. */
 interface Chain {
@@ -27,6 +33,8 @@ interface Chain {
 
 interface MachineFirewallOptions extends NodeRanges {
   readonly linkMaker: LinkMaker;
+  /** Present if the machine has a WireGuard tunnel. */
+  readonly tunnel?: object | undefined;
   /** Replaces the content of {@link admissionTable}. */
   writeTable(content: string): Promise<void>;
 }
@@ -69,6 +77,7 @@ export function createMachineFirewall(options: MachineFirewallOptions): MachineF
       probeNamespace,
       String(firewallMarks.admitted),
       portsForPods.join(),
+      ...(options.tunnel ? [wireguard.name, portsForNodes.join()] : []),
     );
 
   return {
@@ -83,7 +92,11 @@ export function createMachineFirewall(options: MachineFirewallOptions): MachineF
         const [index] = await runScript(new URL('./return-path.sh', import.meta.url), probeNamespace, ownNetwork);
         await writeRules(uplink, Number(index));
       }
-      return [...(await openIptables()), ...(hasFirewalld ? await trustInFirewalld(pods, portsForPods) : [])];
+      return [
+        ...(await openIptables()),
+        ...(hasFirewalld ? await trustInFirewalld(pods, [...portsForPods, ...portsForNodes]) : []),
+        ...(hasFirewalld && options.tunnel ? await shareZone(wireguard.name, uplink.ifname) : []),
+      ];
     },
     openIptables,
     isGuarding: () => isGuarding,

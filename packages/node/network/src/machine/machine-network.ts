@@ -1,12 +1,14 @@
 /**
- * Reconciles the kubelet's part of the machine's network: its nftables tables, one VXLAN link, the routes with its
- * protocol number, the pods' links, and sysctls. Each pass reads the kernel's state and changes only what differs, so
+ * Reconciles the kubelet's part of the machine's network: its nftables tables, the WireGuard tunnel or one VXLAN
+ * link, the routes with its protocol number, the pods' links, and sysctls. Each pass reads the kernel's state and changes only what differs, so
  * it also corrects what an earlier kubelet left behind. A change to something that an earlier pass had already set up
  * is logged as a repair.
  */
 import { type Node, internalAddressOf } from '@flotilla/api';
-import { type Logger, createLock, endAll, ipFamilyOf } from '@flotilla/base';
+import { type Logger, type TaskGroup, createLock, endAll, ipFamilyOf } from '@flotilla/base';
 import { type TableKeeper, runNft, tableReplacement } from '@flotilla/linux';
+import { type TunnelHost, type TunnelSettings, Tunnel } from '../tunnel/tunnel.ts';
+import { tunnelRuleTable } from '../tunnel/tunnel-rules.ts';
 import { admissionTable } from './admission-rules.ts';
 import { createMachineFirewall } from './machine-firewall.ts';
 import { ensureProbeNamespace } from './managed-network.ts';
@@ -20,7 +22,7 @@ import {
   findUplink,
   probeNamespace,
   readKernelNetwork,
-  tunnel,
+  vxlan,
 } from './kernel-network.ts';
 import { type LinkMaker, arpRules, arpTable, linkRules, linkTable } from './link-rules.ts';
 import { nodeRules, nodeTable } from './node-rules.ts';
@@ -43,11 +45,14 @@ export interface MachineNetworkSettings extends NodeRanges {
   readonly isManaged: boolean;
   /** Ports of the node's address that only nodes and pods may use. */
   readonly privatePorts: readonly number[];
+  /** If set, WireGuard replaces the routes of `mode`, as soon as all nodes can use it. */
+  readonly tunnel?: TunnelSettings | undefined;
 }
 
 interface MachineNetworkOptions extends MachineNetworkSettings {
   /** Returns the IPs of the node's pods that are running and not terminating. */
   runningAddresses(): ReadonlySet<string>;
+  readonly tunnel?: (TunnelSettings & TunnelHost) | undefined;
   readonly keeper: TableKeeper;
   readonly logger: Logger;
 }
@@ -57,6 +62,8 @@ interface MachineNetworkOptions extends MachineNetworkSettings {
  * everything else, and then rejects or throws.
  */
 export interface MachineNetwork {
+  /** Starts the tunnel's background tasks, if there is a tunnel. */
+  start(group: TaskGroup): void;
   /** Reconciles only the parts that concern this node's own pods, which do not depend on the list of Nodes. */
   guardLinks(): Promise<void>;
   /** Reconciles the whole network, including the routes to the given Nodes. */
@@ -96,11 +103,15 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
    */
   let managedNodes: readonly Node[] | undefined;
   let areLinksGuarded = false;
+  let isTunnelSettled = false;
 
   const logRepairs = (changes: readonly string[]): void => {
     if (changes.length === 0) return;
     logger.warn('repaired the pod network', { count: changes.length, changes: changes.slice(0, loggedMax).join('; ') });
   };
+  const tunnel =
+    options.tunnel &&
+    new Tunnel({ ...options, ...options.tunnel, writeRules: keptTable(tunnelRuleTable, keeper), logRepairs });
   const podLinks = createPodLinkKeeper({ ...options, hasIpv6, logRepairs });
   const setSysctls = (next: typeof sysctls): void => {
     const known = sysctls;
@@ -116,9 +127,11 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
     // Write the filter rules before creating the tunnel. Without them, any host could inject packets into it.
     await tables.nodes(nodeRules({ ...options, peers }));
     const subnets = uplink.addr_info.map(({ local, prefixlen }) => `${local}/${prefixlen}`);
-    const routes = planRoutes({ ...options, nodes, directSubnets: options.mode === 'direct' ? subnets : [] });
-    const corrections = routeCorrections(routes, options, kernel);
-    const next = JSON.stringify(routes);
+    const phase = tunnel?.phase ?? 'sends VXLAN';
+    const directSubnets = options.mode === 'direct' ? subnets : [];
+    const routes = phase === 'sends VXLAN' ? planRoutes({ ...options, nodes, directSubnets }) : [];
+    const corrections = routeCorrections(routes, { ...options, acceptsVxlan: phase === 'accepts VXLAN' }, kernel);
+    const next = JSON.stringify([phase, routes]);
     await applyCorrections(corrections);
     if (next === plan) logRepairs(corrections.map(describeCorrection));
     plan = next;
@@ -141,16 +154,25 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
       },
       () => (isManaged ? firewall.guard(kernel, uplink) : undefined),
       () => (linkMaker === 'plugins' ? undefined : podLinks.reconcile(kernel)),
-      () => setSysctls(wantedSysctls(kernel, { uplink, podLinks: podLinks.list(), hasIpv6 })),
+      () =>
+        setSysctls(
+          wantedSysctls(kernel, { uplink, podLinks: podLinks.list(), hasIpv6, isSwitching: tunnel !== undefined }),
+        ),
+      async () => {
+        await tunnel?.reconcile(nodes);
+        isTunnelSettled ||= nodes !== undefined;
+      },
       () => nodes && keepRoutes(nodes, kernel, uplink),
       () => (nodes && isManaged ? keepManagedParts(nodes, uplink) : undefined),
     ]);
   };
 
   return {
+    start: (group) => tunnel?.start(group),
     guardLinks: () => runPass(undefined),
     connect: runPass,
-    isConnected: () => areLinksGuarded && plan !== undefined && (managedNodes !== undefined || !isManaged),
+    isConnected: () =>
+      areLinksGuarded && isTunnelSettled && plan !== undefined && (managedNodes !== undefined || !isManaged),
     checkSysctls: () => setSysctls(sysctls),
     async checkIptables() {
       if (managedNodes)
@@ -159,15 +181,29 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
   };
 }
 
+interface SysctlInput {
+  readonly uplink: Link;
+  readonly podLinks: readonly PodLink[];
+  readonly hasIpv6: boolean;
+  /** True if a VXLAN link is about to be replaced by WireGuard. */
+  readonly isSwitching: boolean;
+}
+
 /** Returns the desired sysctls, by interface index. Index 0 holds the machine-wide sysctls. */
 function wantedSysctls(
   { links }: KernelNetwork,
-  { uplink, podLinks, hasIpv6 }: { uplink: Link; podLinks: readonly PodLink[]; hasIpv6: boolean },
+  { uplink, podLinks, hasIpv6, isSwitching }: SysctlInput,
 ): ReadonlyMap<number, readonly Sysctl[]> {
-  const routers = links.filter((link) => link === uplink || [tunnel.name, probeNamespace].includes(link.ifname));
+  const routers = links.filter((link) => link === uplink || [vxlan.name, probeNamespace].includes(link.ifname));
   return new Map([
     [0, [{ path: 'ipv4/ip_forward', value: 1 }, ...(hasIpv6 ? [ipv6Forwarding] : [])]],
-    ...routers.map(({ ifindex, ifname }) => [ifindex, [forwardingSysctl(ifname)]] as const),
+    ...routers.map(
+      ({ ifindex, ifname }) =>
+        [
+          ifindex,
+          [forwardingSysctl(ifname), ...(isSwitching && ifname === vxlan.name ? [looseVxlanFilter] : [])],
+        ] as const,
+    ),
     ...podLinks.map(({ index, name }) => [index, podLinkSysctls(name, { hasIpv6 })] as const),
   ]);
 }
@@ -177,6 +213,8 @@ function wantedSysctls(
  * packets from external clients back to the machine, so they arrive on this link with external source addresses.
  */
 const looseProbeFilter: Sysctl = { path: `ipv4/conf/${probeNamespace}/rp_filter`, value: 2 };
+/** During the switch to WireGuard, a packet may come through VXLAN although its reply takes the tunnel. */
+const looseVxlanFilter: Sysctl = { path: `ipv4/conf/${vxlan.name}/rp_filter`, value: 2 };
 const ipv6Forwarding: Sysctl = { path: 'ipv6/conf/all/forwarding', value: 1 };
 /** The maximum number of changes listed in one log line. */
 const loggedMax = 20;

@@ -3,12 +3,13 @@
  * `flotilla join`: the probe namespace (a network namespace that answers other nodes' health probes) and containerd's
  * CNI configuration. The firewall integration of such a machine is in `machine-firewall.ts`.
  */
-import { mkdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { probeAddressIn } from '@flotilla/api';
 import { removeOwnTree } from '@flotilla/base';
 import { readScript } from '@flotilla/base/child-process';
 import { runNft, writeJson } from '@flotilla/linux';
+import { tunnelRuleTable } from '../tunnel/tunnel-rules.ts';
 import { admissionTable } from './admission-rules.ts';
 import { ownCniFile } from './cni.ts';
 import { distrustInFirewalld } from './firewalld.ts';
@@ -18,8 +19,9 @@ import {
   probeNamespace,
   readKernelNetwork,
   routeProtocol,
-  tunnel,
-  tunnelOverheadBytes,
+  vxlan,
+  vxlanOverheadBytes,
+  wireguard,
 } from './kernel-network.ts';
 import { arpTable, linkTable } from './link-rules.ts';
 import { hasFirewall } from './machine-firewall.ts';
@@ -32,7 +34,7 @@ const cniDataDirectory = '/run/flotilla/cni';
 /** A shell script that removes the kubelet's routes, its tunnel and its tables. */
 export const routesRemoval = `ip -4 route flush proto ${routeProtocol}
 ip -6 route flush proto ${routeProtocol}
-ip link delete ${tunnel.name}
+ip link delete ${vxlan.name}
 ${[nodeTable, linkTable, arpTable].map((table) => `nft delete table ${table}`).join('\n')}`;
 
 /**
@@ -61,6 +63,7 @@ export async function findMissingTables({
     arpTable,
     nodeTable,
     'ip flotilla-services',
+    ...(existsSync(`/sys/class/net/${wireguard.name}`) ? [tunnelRuleTable] : []),
     ...(hasPolicies ? ['ip flotilla-policies'] : []),
     ...((await hasFirewall()) ? [admissionTable] : []),
   ];
@@ -88,7 +91,10 @@ export function ensureProbeNamespace({ nodeAddress, ownRanges }: NodeRanges): Pr
  * Writes the CNI configuration that gives containerd's pods routed veth pairs, as the sandbox runtime does. The IP
  * allocations are stored in /run, because no pod survives a reboot.
  */
-export async function writeCniConfig(directory: string, { nodeAddress, ownRanges }: NodeRanges): Promise<void> {
+export async function writeCniConfig(
+  directory: string,
+  { nodeAddress, ownRanges, tunnel }: NodeRanges & { readonly tunnel?: object | undefined },
+): Promise<void> {
   const { mtu } = findUplink(await readKernelNetwork(ownRanges), nodeAddress);
   const ipam = {
     type: 'host-local',
@@ -96,7 +102,7 @@ export async function writeCniConfig(directory: string, { nodeAddress, ownRanges
     ranges: ownRanges.map((subnet) => [{ subnet }]),
     routes: [{ dst: '0.0.0.0/0' }],
   };
-  const plugins = [{ type: 'ptp', mtu: mtu - tunnelOverheadBytes, ipam }];
+  const plugins = [{ type: 'ptp', mtu: mtu - (tunnel ? wireguard.overheadBytes : vxlanOverheadBytes), ipam }];
   mkdirSync(directory, { recursive: true });
   writeJson(join(directory, ownCniFile), { cniVersion: '0.4.0', name: 'flotilla', plugins });
 }

@@ -3,7 +3,7 @@
  * send into the VXLAN tunnel.
  */
 import { ipFamilyOf } from '@flotilla/base';
-import { type NodeRanges, tunnel } from './kernel-network.ts';
+import { type NodeRanges, vxlan, wireguard } from './kernel-network.ts';
 
 export const nodeTable = 'inet flotilla-pods';
 
@@ -20,31 +20,23 @@ export interface NodeRuleInput extends NodeRanges {
  * into the tunnel, and only to this node's registered address, because any other sender could forge the packets of any
  * pod. The TCP MSS is clamped to the tunnel's MTU, because many clients never receive the ICMP message about a lower
  * MTU.
- *
- * Masquerading preserves the source port if it can. A pod that sent from the VXLAN port, 4789, to every port of another
- * node would therefore receive that node's tunnel traffic as replies. To prevent that, this source port and the UDP
- * ports in `privatePorts` are always rewritten to high ports. TCP source ports 600 to 1023 are preserved, because NFS
- * servers require them.
  */
 export function nodeRules({ nodeAddress, ownRanges, clusterRanges, peers, privatePorts }: NodeRuleInput): string {
-  const ownUdpPorts = `udp sport { ${[...new Set([tunnel.port, ...privatePorts])].join(', ')} }`;
   const masquerading = ownRanges.flatMap((own) => {
     const ip = ipFamilyOf(own) === 'IPv4' ? 'ip' : 'ip6';
     const pods = `{ ${clusterRanges.filter((range) => ipFamilyOf(range) === ipFamilyOf(own)).join(', ')} }`;
     return [
       `${ip} saddr ${own} ${ip} daddr != ${pods} fib daddr type unicast goto egress`,
-      `oifname "${tunnel.name}" ${ip} saddr != ${pods} masquerade`,
+      `oifname "${vxlan.name}" ${ip} saddr != ${pods} masquerade`,
     ];
   });
-  const tunneled = `udp dport ${tunnel.port} @th,96,24 ${tunnel.id}`;
+  const tunneled = `udp dport ${vxlan.port} @th,96,24 ${vxlan.id}`;
   const podRanges = clusterRanges.filter((range) => ipFamilyOf(range) === 'IPv4');
   const strangers = ['ip saddr != @nodes', ...podRanges.map((range) => `ip saddr != ${range}`)].join(' ');
   return `
 set nodes { type ipv4_addr; elements = { ${[...new Set([nodeAddress, ...peers])].sort().join(', ')} }; }
 chain egress {
-  ${ownUdpPorts} masquerade to :32768-65535
-  tcp sport != 600-1023 masquerade to :32768-65535
-  masquerade
+  ${egressRules((ports) => (ports === '' ? 'masquerade' : `masquerade to ${ports}`), privatePorts)}
 }
 chain leaving {
   type nat hook postrouting priority 110
@@ -52,13 +44,13 @@ chain leaving {
 }
 chain masqueraded {
   type filter hook postrouting priority 120
-  ${ownUdpPorts} ct state new ct status snat ip saddr ${nodeAddress} drop comment "a port that was drawn after a collision"
+  ${fromOwnUdpPort(privatePorts)} ct state new ct status snat ip saddr ${nodeAddress} drop comment "a port that was drawn after a collision"
 }
 chain passing {
   type filter hook forward priority -10
   ${tunneled} ip daddr @nodes drop
-  oifname "${tunnel.name}" tcp flags syn tcp option maxseg size set rt mtu
-  iifname "${tunnel.name}" tcp flags syn tcp option maxseg size set rt mtu
+  oifname "${vxlan.name}" tcp flags syn tcp option maxseg size set rt mtu
+  iifname "${vxlan.name}" tcp flags syn tcp option maxseg size set rt mtu
 }
 chain ending {
   type filter hook input priority 0
@@ -67,4 +59,23 @@ chain ending {
   ${tunneled} meta nfproto ipv6 drop
   ${privatePorts.map((port) => `meta l4proto { tcp, udp } th dport ${port} ct direction original ${strangers} drop`).join('\n')}
 }`;
+}
+
+const fromOwnUdpPort = (privatePorts: readonly number[]): string =>
+  `udp sport { ${[...new Set([vxlan.port, wireguard.port, ...privatePorts])].join(', ')} }`;
+
+/**
+ * Returns the rules that give a pod's connection the machine's address.
+ *
+ * The kernel preserves the source port if it can. A pod that sent from a tunnel's port to every port of another node
+ * would therefore receive that node's tunnel traffic as replies. To prevent that, these source ports and the UDP ports in
+ * `privatePorts` are always rewritten to high ports. TCP source ports 600 to 1023 are preserved, because NFS servers
+ * require them.
+ * @param translate returns the statement that translates to the given ports, such as `:1-9`, or to any if they are empty
+ */
+export function egressRules(translate: (ports: string) => string, privatePorts: readonly number[]): string {
+  const toHighPort = translate(':32768-65535');
+  return `${fromOwnUdpPort(privatePorts)} ${toHighPort}
+  tcp sport != 600-1023 ${toHighPort}
+  ${translate('')}`;
 }

@@ -12,8 +12,8 @@ import {
   type NodeRanges,
   findUplink,
   routeProtocol,
-  tunnel,
-  tunnelOverheadBytes,
+  vxlan,
+  vxlanOverheadBytes,
 } from './kernel-network.ts';
 
 const ip = (command: string): Correction => ({ tool: 'ip', command });
@@ -21,45 +21,45 @@ const bridge = (command: string): Correction => ({ tool: 'bridge', command });
 
 /**
  * Returns the commands that set up the given routes and their tunnel, and delete any other route that the kubelet owns.
- * The list is empty if the kernel's state is already correct.
+ * The list is empty if the kernel's state is already correct. With `acceptsVxlan`, the link exists even without a route.
  */
 export function routeCorrections(
   routes: readonly PodRoute[],
-  node: NodeRanges,
+  node: NodeRanges & { readonly acceptsVxlan?: boolean },
   kernel: KernelNetwork,
 ): readonly Correction[] {
-  const found = kernel.links.find(({ ifname }) => ifname === tunnel.name);
-  const isNeeded = routes.some(({ tunnelTo }) => tunnelTo !== undefined);
+  const found = kernel.links.find(({ ifname }) => ifname === vxlan.name);
+  const isNeeded = node.acceptsVxlan === true || routes.some(({ tunnelTo }) => tunnelTo !== undefined);
   const link = isNeeded && found && isOurTunnel(found, node.nodeAddress) ? found : undefined;
   // If the tunnel link is missing or about to be deleted, treat its routes, neighbor entries and FDB entries as absent,
   // because the kernel removes them with the link.
   const present = link
     ? kernel
-    : { ...kernel, neighbors: [], fdb: [], nodeRoutes: kernel.nodeRoutes.filter(({ dev }) => dev !== tunnel.name) };
+    : { ...kernel, neighbors: [], fdb: [], nodeRoutes: kernel.nodeRoutes.filter(({ dev }) => dev !== vxlan.name) };
   return [
-    ...(found && !link ? [ip(`link delete ${tunnel.name}`)] : []),
+    ...(found && !link ? [ip(`link delete ${vxlan.name}`)] : []),
     ...(isNeeded ? [...linkCorrections(link, node, kernel), ...endCorrections(routes, present)] : []),
     ...tableCorrections(routes, present.nodeRoutes),
   ];
 }
 
 function isOurTunnel({ address, linkinfo }: Link, nodeAddress: string): boolean {
-  const wanted = { id: tunnel.id, port: tunnel.port, local: nodeAddress, learning: false };
+  const wanted = { id: vxlan.id, port: vxlan.port, local: nodeAddress, learning: false };
   const hasSettings = Object.entries(wanted).every(([name, value]) => linkinfo?.info_data?.[name] === value);
   return hasSettings && address === tunnelMacAddress(nodeAddress);
 }
 
 function linkCorrections(link: Link | undefined, node: NodeRanges, kernel: KernelNetwork): readonly Correction[] {
   const { nodeAddress, ownRanges } = node;
-  const mtu = findUplink(kernel, nodeAddress).mtu - tunnelOverheadBytes;
-  const settings = `id ${tunnel.id} local ${nodeAddress} dstport ${tunnel.port} nolearning noudpcsum`;
+  const mtu = findUplink(kernel, nodeAddress).mtu - vxlanOverheadBytes;
+  const settings = `id ${vxlan.id} local ${nodeAddress} dstport ${vxlan.port} nolearning noudpcsum`;
   const missing = ownRanges
     .map((range) => ipAddressIn(range, 0))
     .filter((address) => link?.addr_info.some(({ local }) => isSameAddress(local, address)) !== true);
   return [
-    ...(link ? [] : [`link add ${tunnel.name} address ${tunnelMacAddress(nodeAddress)} type vxlan ${settings}`]),
-    ...(link?.mtu === mtu && link.flags.includes('UP') ? [] : [`link set ${tunnel.name} up mtu ${mtu}`]),
-    ...missing.map((address) => `address replace ${address} dev ${tunnel.name}`),
+    ...(link ? [] : [`link add ${vxlan.name} address ${tunnelMacAddress(nodeAddress)} type vxlan ${settings}`]),
+    ...(link?.mtu === mtu && link.flags.includes('UP') ? [] : [`link set ${vxlan.name} up mtu ${mtu}`]),
+    ...missing.map((address) => `address replace ${address} dev ${vxlan.name}`),
   ].map(ip);
 }
 
@@ -73,7 +73,7 @@ function endCorrections(routes: readonly PodRoute[], { neighbors, fdb }: KernelN
   const wantedNodes = new Map(ends.map(({ tunnelTo }) => [tunnelMacAddress(tunnelTo), tunnelTo]));
   const macs = new Map(neighbors.map(({ dst, lladdr }) => [dst, lladdr]));
   const nodes = new Map(fdb.map(({ mac, dst }) => [mac, dst]));
-  const dev = `dev ${tunnel.name}`;
+  const dev = `dev ${vxlan.name}`;
   return [
     ...[...macs.keys()].filter((via) => !wantedMacs.has(via)).map((via) => ip(`neighbour delete ${via} ${dev}`)),
     ...[...wantedMacs]
@@ -92,14 +92,14 @@ function tableCorrections(routes: readonly PodRoute[], present: readonly KernelR
   const found = new Map(present.map((route) => [route.dst, route]));
   const isInPlace = ({ range, via, tunnelTo }: PodRoute): boolean => {
     const { gateway = '', dev } = found.get(range) ?? {};
-    return isSameAddress(gateway, via) && (dev === tunnel.name) === (tunnelTo !== undefined);
+    return isSameAddress(gateway, via) && (dev === vxlan.name) === (tunnelTo !== undefined);
   };
   return [
     ...[...found.keys()].filter((dst) => !wanted.has(dst)).map((dst) => `route delete ${dst} proto ${routeProtocol}`),
     ...[...wanted.values()]
       .filter((route) => !isInPlace(route))
       .map(({ range, via, tunnelTo }) => {
-        const link = tunnelTo === undefined ? '' : ` dev ${tunnel.name} onlink`;
+        const link = tunnelTo === undefined ? '' : ` dev ${vxlan.name} onlink`;
         return `route replace ${range} proto ${routeProtocol} via ${via}${link}`;
       }),
   ].map(ip);

@@ -28,23 +28,29 @@ export interface RoutePlanInput {
   readonly directSubnets: readonly string[];
 }
 
-export function planRoutes({ nodes, ownRanges, clusterRanges, directSubnets }: RoutePlanInput): readonly PodRoute[] {
+/** Returns the pod CIDRs of another node that this machine may route to it, each written with its first address. */
+export function foreignPodRanges(
+  { spec }: Node,
+  { ownRanges, clusterRanges }: Pick<RoutePlanInput, 'ownRanges' | 'clusterRanges'>,
+): readonly string[] {
   const isRouted = (range: string): boolean =>
     isWithin(range, clusterRanges) && !isWithin(range, ownRanges) && !ownRanges.some((own) => isWithin(own, [range]));
-  return nodes.flatMap(({ spec, status }) => {
-    const addresses = (status?.addresses ?? [])
+  return (spec.podCIDRs ?? []).filter(isRouted).map((cidr) => cidr.replace(/^[^/]*/, ipAddressIn(cidr, 0)));
+}
+
+export function planRoutes({ nodes, directSubnets, ...ranges }: RoutePlanInput): readonly PodRoute[] {
+  return nodes.flatMap((node) => {
+    const addresses = (node.status?.addresses ?? [])
       .filter(({ type, address }) => type === 'InternalIP' && ipNumber(address) !== undefined)
       .map(({ address }) => address)
       .filter((address) => !isWithin(address, ['127.0.0.0/8', '::1/128']));
-    return (spec.podCIDRs ?? []).filter(isRouted).flatMap((cidr): readonly PodRoute[] => {
-      const first = ipAddressIn(cidr, 0);
-      const range = cidr.replace(/^[^/]*/, first);
+    return foreignPodRanges(node, ranges).flatMap((range): readonly PodRoute[] => {
       const direct = addresses.find(
         (address) => isWithin(address, directSubnets) && ipFamilyOf(address) === ipFamilyOf(range),
       );
       if (direct !== undefined) return [{ range, via: direct }];
       const tunnelTo = addresses.find((address) => ipFamilyOf(address) === 'IPv4');
-      return tunnelTo === undefined ? [] : [{ range, via: first, tunnelTo }];
+      return tunnelTo === undefined ? [] : [{ range, via: ipAddressIn(range, 0), tunnelTo }];
     });
   });
 }

@@ -1,12 +1,21 @@
 /**
  * The NodeIsolation admission plugin, which is specific to Flotilla. It stops a kubelet from impersonating another node
  * in its own Node object, which NodeRestriction allows. With another node's hostname label, a node would attract that
- * node's pods. With another node's address or pod CIDR, it would attract that node's traffic.
+ * node's pods. With another node's address, pod CIDR or WireGuard key, it would attract that node's traffic.
  */
-import { type Node, deepEqual, nodeAddressKey, nodeAddressKeys, nodes, serviceCidrs } from '@flotilla/api';
+import {
+  type Node,
+  deepEqual,
+  isServerNode,
+  nodeAddressKey,
+  nodeAddressKeys,
+  nodes,
+  readTunnelReport,
+  serviceCidrs,
+} from '@flotilla/api';
 import { isInRanges } from '@flotilla/base';
 import { nodeNameOf } from '../../request/user.ts';
-import { type AdmissionPlugin, type ClusterReader, admissionRejection } from '../plugin.ts';
+import { type AdmissionAttributes, type AdmissionPlugin, type ClusterReader, admissionRejection } from '../plugin.ts';
 
 const hostnameLabel = 'kubernetes.io/hostname';
 /**
@@ -23,7 +32,10 @@ export const nodeIsolation: AdmissionPlugin = {
     const node = nodeNameOf(user);
     if (node === undefined || operation === 'DELETE') return;
     const [next, old] = [object as Node, current as Node | undefined];
-    const action = forbiddenChange(next, old) ?? (await foreignAddress(next, old, cluster));
+    const action =
+      forbiddenChange(next, old) ??
+      (await foreignAddress(next, old, cluster)) ??
+      (await foreignTunnelEnd(attributes, cluster));
     if (action !== undefined) throw admissionRejection(attributes, `node "${node}" is not allowed to ${action}`);
   },
 };
@@ -55,4 +67,30 @@ async function foreignAddress(next: Node, old: Node | undefined, cluster: Cluste
   const ranges = (await cluster.list(serviceCidrs)).flatMap(({ spec }) => spec?.cidrs ?? []);
   const ofServices = added.find((address) => isInRanges(address, ranges));
   return ofServices && `report the address ${ofServices}, which is in a Service CIDR`;
+}
+
+/**
+ * The other machines send everything for the address in a tunnel report to the holder of its key. So a worker must
+ * prove that it has the address, or it could capture their traffic to any host.
+ */
+async function foreignTunnelEnd(
+  { object, current, sourceIp }: AdmissionAttributes,
+  cluster: ClusterReader,
+): Promise<string | undefined> {
+  const [next, old] = [object as Node, current as Node | undefined];
+  const { publicKey, address } = readTunnelReport(next) ?? {};
+  const before = old && readTunnelReport(old);
+  if (publicKey === before?.publicKey && address === before?.address) return undefined;
+  const source = sourceIp?.();
+  const isProved = [undefined, before?.address, source].includes(address) || (old !== undefined && isServerNode(old));
+  if (!isProved) return `offer its tunnel at ${address}, because its requests come from ${source}`;
+  for (const other of await cluster.list(nodes)) {
+    if (other.metadata.name === next.metadata.name) continue;
+    const owner = `node "${other.metadata.name}"`;
+    if (publicKey !== undefined && readTunnelReport(other)?.publicKey === publicKey)
+      return `use the WireGuard key of ${owner}`;
+    if (address !== undefined && nodeAddressKeys(other).includes(address))
+      return `offer its tunnel at ${address}, which belongs to ${owner}`;
+  }
+  return undefined;
 }

@@ -1,0 +1,41 @@
+/** Decides for `flotilla join` whether the machine is behind NAT, and checks that it can join from there. */
+import { type Node, hasSwitchedToTunnel } from '@flotilla/api';
+import type { MachineRecord } from '@flotilla/cluster';
+import type { MachineContext } from '../context.ts';
+import { ownAddresses } from '../system/addresses.ts';
+import type { ClusterInfo } from '../trust/cluster-info.ts';
+import { httpsCall } from '../trust/https-call.ts';
+import { throwOnProblems } from './preflight.ts';
+
+/**
+ * Asks a server from which address it sees this machine, and marks a worker as behind NAT if that is not its own.
+ * @throws OperatingError `PREFLIGHT_FAILED` if the machine is a server behind NAT
+ */
+export async function detectNat(
+  record: MachineRecord,
+  { server, authority }: ClusterInfo,
+  { signal, report }: MachineContext,
+): Promise<MachineRecord> {
+  // A server of 0.2.0 does not tell.
+  const { source = record.address } = await httpsCall({ url: `${server}/livez?source`, authority, signal });
+  const sight = `the cluster sees this machine at ${source}, and not at ${record.address}`;
+  if (record.role === 'server') {
+    const isDirect = (await ownAddresses()).some(({ address }) => address === source);
+    const rule = 'servers must reach each other directly, by IPv4 and without NAT. Join this machine as a worker';
+    if (!isDirect || record.isBehindNat) throwOnProblems([isDirect ? rule : `${sight}: ${rule}`]);
+    return record;
+  }
+  if (source === record.address) return record;
+  report(`${sight}, so it joins from behind NAT, and needs no open port`);
+  return { ...record, isBehindNat: true };
+}
+
+/** Checks that the cluster of these servers can take a worker behind NAT. */
+export function natProblems({ isBehindNat, ignoresCni }: MachineRecord, servers: readonly Node[]): readonly string[] {
+  if (!isBehindNat || (hasSwitchedToTunnel(servers) && ignoresCni)) return [];
+  return [
+    ignoresCni
+      ? 'a worker behind NAT needs WireGuard, which this cluster does not use: unless trustedNetwork is set, `flotilla status` on a server says why'
+      : "a worker behind NAT needs Flotilla's own pod network: leave out --cni-plugins",
+  ];
+}
