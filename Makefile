@@ -187,7 +187,7 @@ chaos: build ## kill, pause and partition real store members under load (MINUTES
 
 # Runs three servers and two workers on test hosts, and needs root. If a round fails, it prints how to replay the round,
 # and keeps the machines' logs.
-chaos-cluster: build ## inject faults into a cluster of five machines (ROUNDS=23 SEED=1 RUNTIME=containerd)
+chaos-cluster: build ## inject faults into a cluster of five machines (ROUNDS=24 SEED=1 RUNTIME=containerd)
 	node dist-test/chaos/cluster/main.js
 
 # docs/internals/conformance.md describes the other variables of these two targets. Both need root and Go, and first

@@ -32,6 +32,8 @@ export interface Row {
     | 'traefik'
     | 'at rest'
     | 'direct'
+    | 'wg'
+    | 'vxlan'
     | 'grpc-js'
     | 'node'
     | '10 services'

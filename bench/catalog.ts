@@ -22,6 +22,7 @@ export const catalog: Readonly<Record<string, () => Promise<{ readonly benchmark
   'data-path': () => import('./data-path/index.ts'),
   streams: () => import('./data-path/streams.ts'),
   machines: () => import('./machines.ts'),
+  tunnel: () => import('./tunnel.ts'),
   'dead-server': () => import('./dead-server.ts'),
   'busy-servers': () => import('./busy-servers.ts'),
   backup: () => import('./backup.ts'),

@@ -77,6 +77,8 @@ export const clusterConfigDescriptions: KeyDescriptions = {
   'images.registries':
     'The [file](component-configs.md#registriesyaml) with the mirrors, certificates and credentials of image registries.',
   electionTtlSeconds: `${timings.electionTtlSeconds} A component with only one replica has a lease of at least 90 s.`,
+  trustedNetwork:
+    'Whether pod traffic between the machines goes [unencrypted](../guides/private-network.md#a-trusted-network) through VXLAN, instead of WireGuard.',
   'nodes.monitorGraceSeconds': `${timings['nodes.monitorGraceSeconds']} If a node's Lease lasts longer, that duration applies.`,
   'nodes.shutdownGraceSeconds':
     "The time limit in seconds for all pods of a node that shuts down, as in Kubernetes' graceful node shutdown. The pods end as Failed, and critical pods get the last third of the time. With 0, each pod gets its own grace period and starts again with the cluster.",

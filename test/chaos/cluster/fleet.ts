@@ -17,6 +17,8 @@ export type Runtime = (typeof runtimes)[number];
 export const serverNames = ['a', 'b', 'c'] as const;
 export const machineNames = [...serverNames, 'v', 'w'] as const;
 export type MachineName = (typeof machineNames)[number];
+/** The worker that is behind a NAT router. */
+export const behindNat: MachineName = 'v';
 
 const readyLine = /^This machine is /m;
 
@@ -144,7 +146,11 @@ export async function joinAll(machines: readonly ChaosMachine[], server: ChaosMa
 export async function startFleet(hosts: Hosts, runtime: Runtime): Promise<Fleet> {
   const machines = await Promise.all(
     machineNames.map(async (name) => {
-      const machine = new ChaosMachine(hosts, await hosts.add(name, { movableClock: true }), { name, runtime });
+      const machine = new ChaosMachine(
+        hosts,
+        await hosts.add(name, { movableClock: true, isBehindNat: name === behindNat }),
+        { name, runtime },
+      );
       await machine.startRuntime();
       return machine;
     }),

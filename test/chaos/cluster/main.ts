@@ -1,5 +1,5 @@
 /**
- * The entry point of `make chaos-cluster`. It runs `ROUNDS` rounds (default: 23, one for each kind of fault) with
+ * The entry point of `make chaos-cluster`. It runs `ROUNDS` rounds (default: 24, one for each kind of fault) with
  * consecutive seeds starting at `SEED`, or one round for each seed in the comma-separated list `SEEDS`. `RUNTIME` is
  * `sandbox` or `containerd`. A seed determines the faults, but not their exact timing.
  */

@@ -1,13 +1,13 @@
 /**
- * Starts outages on the test hosts: power cuts, pauses, full disks, partitions, clock shifts and killed components.
- * `beginOutage` returns a function that ends the outage.
+ * Starts outages on the test hosts: power cuts, pauses, full disks, partitions, clock shifts, faults of NAT and killed
+ * components. `beginOutage` returns a function that ends the outage.
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { RunningCluster } from '@flotilla/cluster';
 import { stateDirectory } from '../../e2e/machines/machines.ts';
 import type { Heal } from '../../support/hosts/network.ts';
-import type { ChaosMachine, Fleet } from './fleet.ts';
+import { type ChaosMachine, type Fleet, behindNat } from './fleet.ts';
 import type { Component, Outage } from './plan.ts';
 
 export async function beginOutage(outage: Outage, fleet: Fleet): Promise<Heal> {
@@ -25,6 +25,12 @@ export async function beginOutage(outage: Outage, fleet: Fleet): Promise<Heal> {
       const from = outage.side.map((name) => fleet.machine(name).host);
       const to = fleet.machines.map(({ host }) => host).filter((host) => !from.includes(host));
       return await fleet.hosts.partition(from, to, { oneWay: outage.kind === 'one-way' });
+    }
+    case 'nat': {
+      const { host } = fleet.machine(behindNat);
+      const { address } = host;
+      await host.changeAddress(outage.change === 'address' ? address.replace(/\d+$/, '99') : address);
+      return () => host.changeAddress(address);
     }
     case 'clock': {
       const { host } = fleet.machine(outage.machine);

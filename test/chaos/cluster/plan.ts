@@ -1,10 +1,10 @@
 /** Derives the faults of a chaos round from the round's seed. */
 import { type Randomness, assert, seededRandomness } from '@flotilla/base';
-import { type MachineName, machineNames, serverNames } from './fleet.ts';
+import { type MachineName, behindNat, machineNames, serverNames } from './fleet.ts';
 import type { Sickness } from './sickness.ts';
 
 /** The kinds of outage. An outage lasts for some seconds and is then repaired. Two outages can overlap. */
-const outageKinds = ['power', 'partition', 'kill', 'pause', 'disk', 'one-way', 'clock', 'blackout'] as const;
+const outageKinds = ['power', 'partition', 'kill', 'pause', 'disk', 'one-way', 'clock', 'blackout', 'nat'] as const;
 /** The kinds of round in which an administrator runs a command that changes or rebuilds the cluster. */
 const operationKinds = ['leave', 'remove', 'restore', 'recover'] as const;
 
@@ -30,6 +30,8 @@ export type Component = 'supervisor' | 'agent' | 'control-plane' | 'store';
 export type Outage = { readonly seconds: number } & (
   | { readonly kind: 'power' | 'pause' | 'disk'; readonly machine: MachineName }
   | { readonly kind: 'blackout' }
+  /** The NAT router forgets its mappings, and may have another public address for as long as the outage lasts. */
+  | { readonly kind: 'nat'; readonly change: 'mappings' | 'address' }
   /** `one-way` drops the packets from `side` to the other machines. */
   | { readonly kind: 'partition' | 'one-way'; readonly side: readonly MachineName[] }
   | { readonly kind: 'clock'; readonly machine: MachineName; readonly shiftSeconds: number }
@@ -110,7 +112,7 @@ const isMistake = (kind: FaultKind): kind is Mistake => mistakeKinds.some((one) 
 const day = 86_400;
 
 /**
- * Returns the plan of the round with the given seed. Consecutive seeds cycle through the kinds of fault, so 23
+ * Returns the plan of the round with the given seed. Consecutive seeds cycle through the kinds of fault, so 24
  * rounds cover all kinds.
  */
 export function planRound(seed: number): Plan {
@@ -123,9 +125,11 @@ export function planRound(seed: number): Plan {
   if (kind === 'slow' || kind === 'full' || kind === 'flush') return { kind: 'sickness', sickness: { kind, machine } };
   if (kind === 'port') {
     const ports = serverNames.some((name) => name === machine)
-      ? ([4789, 6443, 10250] as const)
-      : ([4789, 10250] as const);
-    return { kind: 'sickness', sickness: { kind, port: pick(random, ports), machine } };
+      ? ([10244, 6443, 10250] as const)
+      : ([10244, 10250] as const);
+    // A worker behind NAT has no open port to block.
+    const victim = machine === behindNat ? 'w' : machine;
+    return { kind: 'sickness', sickness: { kind, port: pick(random, ports), machine: victim } };
   }
   if (kind === 'leave' || kind === 'remove') {
     const removal = drawInterruption(random, kind === 'leave' ? 4 : 1);
@@ -155,6 +159,8 @@ function drawOutage(random: Randomness, kind: Outage['kind'], machine: MachineNa
       return { kind, machine, seconds };
     case 'blackout':
       return { kind, seconds: 1 };
+    case 'nat':
+      return { kind, change: pick(random, ['mappings', 'address'] as const), seconds };
     case 'partition':
     case 'one-way': {
       const few = [...new Set([machine, pick(random, machineNames)])];

@@ -11,7 +11,7 @@ import type { Heal } from '../../support/hosts/network.ts';
 
 export type Sickness = { readonly machine: string } & (
   | { readonly kind: 'slow' | 'full' | 'flush' }
-  | { readonly kind: 'port'; readonly port: 4789 | 6443 | 10250 }
+  | { readonly kind: 'port'; readonly port: 10244 | 6443 | 10250 }
 );
 
 /** The state of the workload at one moment while a machine is degraded. */
@@ -49,11 +49,11 @@ export async function beginSickness(sickness: Sickness, host: Host, hosts: Hosts
       return async () => void (await heal());
     }
     case 'port':
-      return await hosts.blockPort(host, sickness.port === 4789 ? 'udp' : 'tcp', sickness.port);
+      return await hosts.blockPort(host, sickness.port === 10244 ? 'udp' : 'tcp', sickness.port);
   }
 }
 
-const portCodes = { 4789: 'pod-network-blocked', 6443: 'api-server-blocked', 10250: 'kubelet-unreachable' } as const;
+const portCodes = { 10244: 'pod-network-blocked', 6443: 'api-server-blocked', 10250: 'kubelet-unreachable' } as const;
 
 /** Returns the code of the finding that `flotilla status` must report for the given fault. */
 export function expectedCode(sickness: Sickness): FindingCode {

@@ -12,7 +12,7 @@ import type { Teardown } from '../../support/cluster.ts';
 import { writePostgresArchive } from '../../e2e/workloads/postgres.ts';
 import { busyboxImage } from '../../support/hosts/containers.ts';
 import { Database } from './database.ts';
-import { type ChaosMachine, type Fleet, machineNames, serverNames } from './fleet.ts';
+import { type ChaosMachine, type Fleet, behindNat, machineNames, serverNames } from './fleet.ts';
 import { duplicates, instanceCommand, runningInstances } from './instances.ts';
 import { pick } from './plan.ts';
 import { type Writers, startWriters } from './writers.ts';
@@ -49,7 +49,7 @@ export class Workload {
     this.#fleet = fleet;
     this.writers = writers;
     this.load = startHttpLoad(fleet.hosts, {
-      addresses: fleet.machines.map(({ host }) => host.address),
+      addresses: fleet.machines.flatMap(({ name, host }) => (name === behindNat ? [] : host.address)),
       intervalMs: 400,
     });
     const timer = setInterval(

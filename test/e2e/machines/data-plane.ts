@@ -79,13 +79,13 @@ async function openBench(t: Test, cluster: MachineCluster): Promise<Bench> {
   const join = async (): Promise<Machine> =>
     startMachine(host, 'join', await createToken(a, 'worker'), '--runtime=containerd');
   await t.test(
-    'flotilla join fails and names UDP port 4789 when a firewall blocks the pod network',
+    'flotilla join fails and names UDP port 10244 when a firewall blocks the pod network',
     fullSizeOnly,
     async (t) => {
-      const unblock = await hosts.blockPort(host, 'udp', 4789);
+      const unblock = await hosts.blockPort(host, 'udp', 10244);
       const { daemon } = await join();
       t.equal(await daemon.exited, 1);
-      t.match(daemon.output(), /pods on x do not reach pods on \w \(192\.0\.2\.\d+\).*open UDP port 4789/);
+      t.match(daemon.output(), /pods on x do not reach pods on \w \(192\.0\.2\.\d+\).*open UDP port 10244/);
       await unblock();
     },
   );
@@ -334,7 +334,7 @@ async function testSilentNode(t: Test, { hosts, api, worker, x, webPods, kubectl
       await eventually('both Services lead to x', async () => (await leadsToX(webPort)) && leadsToX(8002));
       // Only the pod network is blocked. The node still reaches the API server, so the control plane considers it
       // healthy.
-      const unblock = await hosts.blockPort(x.host, 'udp', 4789);
+      const unblock = await hosts.blockPort(x.host, 'udp', 10244);
       await eventually('the proxy avoids x', async () => !(await leadsToX(webPort)));
       t.ok(await leadsToX(8002));
       await podsOn(api, 'web', ['a', 'w', 'x']);

@@ -219,16 +219,16 @@ void t.test('a cluster works on a server that runs ufw and a worker that runs fi
       t.match(closedServer, /6443: .*open this TCP port there.*\nIf ufw is active there/);
       await a.sh(printedCommands(closedServer)[0] ?? '');
       const closedWorker = (await b.flotilla(...joinArguments(initOutput))).stderr;
-      t.match(closedWorker, /UDP port 4789.*\nNo packet .* has arrived here.\nfirewalld is active on this machine/);
+      t.match(closedWorker, /UDP port 10244.*\nNo packet .* has arrived here.\nfirewalld is active on this machine/);
       await b.sh(printedCommands(closedWorker)[0] ?? '');
-      await a.sh(`ufw prepend deny 4789/udp`);
+      await a.sh(`ufw prepend deny 10244/udp`);
       const closedTunnel = (await b.flotilla(...joinArguments(initOutput))).stderr;
-      t.match(closedTunnel, /Packets of the pod network arrive here.*\nIf ufw is active there.*\n.* 4789 proto udp/);
-      await a.sh(`ufw delete deny 4789/udp`);
+      t.match(closedTunnel, /Packets of the pod network arrive here.*\nIf ufw is active there.*\n.* 10244 proto udp/);
+      await a.sh(`ufw delete deny 10244/udp`);
     },
   );
   const [serverPorts = '', serverIngress = ''] = printedCommands(initOutput);
-  await Promise.all([a.sh(serverPorts), b.sh(b.firewall.allow('4789/udp'))]);
+  await Promise.all([a.sh(serverPorts), b.sh(b.firewall.allow('10244/udp'))]);
   const [workerPorts = '', workerIngress = ''] = printedCommands(
     await b.sh('flotilla "$@"', ...joinArguments(initOutput)),
   );

@@ -56,7 +56,7 @@ async function testVisitorPaths(t: Test, a: Host, w: Host): Promise<void> {
     ] as const;
   const ingressPid = `$(ss -ltnpH 'sport = 10080' | grep -oP 'pid=\\K\\d+')`;
   const faults = [
-    ['large-packets-lost node/w', a, ...drop('udp dport 4789 meta length > 1400')],
+    ['large-packets-lost node/w', a, ...drop('udp dport 10244 meta length > 1400')],
     ['port-unreachable service/kube-public/site', a, ...drop('iifname eth0 tcp dport 8080')],
     ['port-unreachable node/a', a, `kill -STOP ${ingressPid}`, `kill -CONT ${ingressPid} || true`],
     [

@@ -12,11 +12,14 @@ import { flotillaCommand } from '../cluster.ts';
 import { invalidWritesVariable } from '../runner/invalid-writes.ts';
 import { cpuSecondsIn, inCgroups, makeCgroup, pidsIn, setCpuLimit } from './cgroups.ts';
 import { type Commands, type Daemon, findFirstChild, commandsIn, sourceFile } from './commands.ts';
+import { type NatRouter, privateAddress, privateGateway, startNatRouter } from './nat-router.ts';
 import { type Heal, segments } from './network.ts';
 
 export interface HostOptions {
   /** The network segment to attach the host to, as an index into {@link segments}. Default: 0. */
   readonly segment?: 0 | 1;
+  /** Whether the host is behind a NAT router of its own. `address` is then the router's. Default: false. */
+  readonly isBehindNat?: boolean;
   /** The size of the host's disk in MiB. The image file is sparse. Default: 2048. */
   readonly diskMegabytes?: number;
   /** Whether {@link Host.shiftClock} can be used on this host. Requires a C compiler. Default: false. */
@@ -73,7 +76,8 @@ export interface Host extends Commands {
   shiftClock(seconds: number): void;
   /**
    * Changes the host's IP address to another one in its segment. The address gets a finite lifetime, like a DHCP lease.
-   * This also works while the host is powered off.
+   * This also works while the host is powered off. Behind NAT, the router gets the address instead, and forgets its
+   * mappings even if the address stays the same.
    */
   changeAddress(address: string): Promise<void>;
 }
@@ -103,6 +107,7 @@ export async function createHost(place: HostPlace, options: HostOptions): Promis
   const unified = (): string => cgroups.find((cgroup) => existsSync(join(cgroup, 'cgroup.freeze'))) ?? '';
   let address = `${segments[segment]}.${number}`;
   let running: { readonly boot: Daemon; readonly init: number } | undefined;
+  let nat: NatRouter | undefined;
 
   const init = (): number => {
     assert(running !== undefined, `host ${name} is on`);
@@ -118,11 +123,12 @@ export async function createHost(place: HostPlace, options: HostOptions): Promis
   const commands = commandsIn(() => [...inCgroups(scopes), 'nsenter', `--target=${init()}`, '--all'], env);
   const setCable = async (state: 'plugged' | 'cut'): Promise<void> =>
     void (await outside.sh(`ip link set dev ${name} ${state === 'cut' ? 'nomaster' : `master segment${segment}`}`));
-  const configureLink = (): Promise<string> =>
+  const configureLink = (own: string, gateway: string): Promise<string> =>
     commands.sh(`ip link set eth0 up
       ip -4 address flush dev eth0
-      ip address add ${address}/24 dev eth0 valid_lft 864000 preferred_lft 864000
-      ip route replace default via ${router}`);
+      ip address add ${own}/24 dev eth0 valid_lft 864000 preferred_lft 864000
+      ip route replace default via ${gateway}`);
+  const takeAddress = () => (nat ? nat.setPublicAddress(address, router) : configureLink(address, router));
 
   const host: Host = {
     ...commands,
@@ -148,13 +154,19 @@ export async function createHost(place: HostPlace, options: HostOptions): Promis
       await boot.printed(/^started$/m);
       running = { boot, init: findFirstChild(boot.pid()) ?? 0 };
       const mac = `02:00:00:00:0${segment}:${number.toString(16).padStart(2, '0')}`;
-      const [, pidOnRouter] = /^NSpid:.*\s(\d+)\s+1$/m.exec(readFileSync(`/proc/${init()}/status`, 'utf8')) ?? [];
-      await outside.sh(`ip link add name ${name} up type veth peer name eth0 address ${mac} netns ${pidOnRouter}`);
+      const [, pidOnRouter = ''] = /^NSpid:.*\s(\d+)\s+1$/m.exec(readFileSync(`/proc/${init()}/status`, 'utf8')) ?? [];
+      if (options.isBehindNat === true) {
+        nat = await startNatRouter(outside, pidOnRouter);
+        await configureLink(privateAddress, privateGateway);
+      }
+      const farEnd = nat ? `wan netns ${nat.pid}` : `eth0 netns ${pidOnRouter}`;
+      await outside.sh(`ip link add name ${name} up type veth peer address ${mac} name ${farEnd}`);
       await setCable('plugged');
-      await configureLink();
+      await takeAddress();
     },
     async powerOff() {
       await outside.sh(`ip link delete dev ${name}`);
+      await nat?.stop();
       await commands.sh('perl -e "$1"', shutDownDisk);
       process.kill(init(), 'SIGKILL');
       await running?.boot.exited;
@@ -199,7 +211,7 @@ export async function createHost(place: HostPlace, options: HostOptions): Promis
     },
     async changeAddress(next) {
       address = next;
-      if (running) await configureLink();
+      if (running) await takeAddress();
     },
   };
 

@@ -158,7 +158,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
       ],
       'e2e/machines/cluster.test.ts': [
         'flotilla status and the API server both report the port when a firewall blocks a kubelet',
-        'flotilla join fails and names UDP port 4789 when a firewall blocks the pod network',
+        'flotilla join fails and names UDP port 10244 when a firewall blocks the pod network',
         'every server can reach the kubelet of every machine for logs, exec and metrics',
         'an open connection to the ingress controller survives a restart of the node agent, and the controller is restarted if it is killed',
         'disabling or enabling the ingress add-on on one server takes effect on all machines',

@@ -29,6 +29,7 @@ import {
   serviceAccounts,
   services,
   subjectAccessReviews,
+  tunnelAnnotation,
 } from '@flotilla/api';
 import { type ApiClient, type ResourceType, unlessNotFound } from '@flotilla/api-client';
 import { publicKeyHash } from '@flotilla/base';
@@ -38,6 +39,7 @@ import { until } from '@flotilla/base/test/support/until';
 import { type StateDirectory, clusterKeyFiles } from '@flotilla/cluster';
 import { revokeNode } from '@flotilla/cluster/node-lifecycle';
 import { clientCertificate, requestCertificate, servingCertificate } from '@flotilla/kubelet';
+import { keyFor } from '@flotilla/network/test/support/nodes';
 import t from 'tap';
 import { clusterInfoKubeconfig } from '../dist/trust/cluster-info.js';
 import { fetchClusterKeys } from '../dist/trust/cluster-keys.js';
@@ -336,6 +338,12 @@ t.test(
     const ownerReferences = [{ apiVersion: 'v1', kind: 'Node', name, uid, controller: true }];
     const report = (address: string) =>
       merge(client, name, { status: { addresses: [{ type: 'InternalIP', address }] } }, 'status');
+    const offerTunnel = (node: { client: ApiClient; name: string }, publicKey: string, address?: string) => {
+      const annotations = { [tunnelAnnotation]: JSON.stringify({ stage: 'sending', publicKey, address }) };
+      return merge(node.client, node.name, { metadata: { annotations } });
+    };
+    await t.resolves(offerTunnel(victim, keyFor('victim')));
+    await t.resolves(offerTunnel({ client, name }, keyFor('own'), '127.0.0.1'), 'its requests come from there');
     const attacks: Record<string, () => Promise<unknown>> = {
       'mount its Secret in a mirror pod': () =>
         create(client, pods, { metadata: { ...mirror, ownerReferences }, spec: { ...spec, nodeName: name } }),
@@ -344,6 +352,9 @@ t.test(
       'report an address of its pods': () => report('10.250.0.7'),
       'report the address of a Service': () => report('10.96.0.1'),
       'report its name as an address': () => report('VICTIM'),
+      'use its WireGuard key': () => offerTunnel({ client, name }, keyFor('victim')),
+      'offer a tunnel at its address': () => offerTunnel({ client, name }, keyFor('own'), victim.address),
+      "offer a tunnel at another host's address": () => offerTunnel({ client, name }, keyFor('own'), '192.0.2.53'),
       'take its hostname label': () =>
         merge(client, name, { metadata: { labels: { 'kubernetes.io/hostname': victim.name } } }),
       'choose a pod CIDR': () => merge(client, name, { spec: { podCIDR: '10.244.0.0/16' } }),

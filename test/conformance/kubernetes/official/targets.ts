@@ -126,7 +126,7 @@ const containerdConfig = (pauseImage: string): string => `version = 2
 `;
 
 async function addMachine(hosts: Hosts, name: string, pauseImage: string): Promise<Host> {
-  const host = await hosts.add(name, disk);
+  const host = await hosts.add(name, { ...disk, isBehindNat: name === 'c' });
   writeOn(host, '/etc/flotilla/registries.yaml', registries);
   writeOn(host, '/etc/containerd/config.toml', containerdConfig(pauseImage));
   writeOn(host, `/etc/containerd/certs.d/${imageRegistry}/hosts.toml`, `[host."http://${mirror}"]\n`);
@@ -134,7 +134,7 @@ async function addMachine(hosts: Hosts, name: string, pauseImage: string): Promi
   return host;
 }
 
-/** Starts one server and two workers. */
+/** Starts one server and two workers, of which `c` is behind NAT. */
 async function startMachines(hosts: Hosts, command: string, pauseImage: string): Promise<JudgedCluster> {
   const add = (name: string): Promise<Host> => addMachine(hosts, name, pauseImage);
   const start = (host: Host, ...args: readonly string[]): Daemon =>

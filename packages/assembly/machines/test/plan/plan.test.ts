@@ -28,7 +28,7 @@ const [server, worker] = [planMachine(serverRecord), planMachine(workerRecord)];
 const agentKinds = ['node-credential', 'server-list', 'dns', 'kubelet', 'proxy', 'node-report'];
 const kubeconfig = '/s/kubeconfigs/node';
 const tls = { authority: '/s/pki/store/ca.crt', certificate: '/s/pki/store/admin.crt', key: '/s/pki/store/admin.key' };
-const nodePorts = ['10250/TCP', '4789/UDP', '10053/UDP', '10053/TCP'];
+const nodePorts = ['10250/TCP', '10244/UDP', '4789/UDP', '10053/UDP', '10053/TCP'];
 const serverPorts = [
   '6443/TCP',
   '2379/TCP',

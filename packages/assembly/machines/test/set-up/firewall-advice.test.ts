@@ -1,19 +1,28 @@
 /** Tests the advice that `init` and `join` give about firewalls. */
 import { OperatingError } from '@flotilla/base';
+import { podNetworks } from '@flotilla/network';
 import t from 'tap';
 import { adviseOpeningServer, describePortsToOpen, withAdvice } from '../../dist/set-up/firewall-advice.js';
 import { addFirewallCommands } from '../../dist/status/firewall-remedies.js';
 import { mayBeFirewalled } from '../../dist/trust/discovery.js';
 
+const podNetwork = podNetworks.encrypted;
+
 t.test('a machine with a firewall is told how to open its ports for other machines and for clients', async (t) => {
   t.equal(
-    describePortsToOpen({ role: 'worker', address: '192.0.2.2', subnet: '192.0.2.0/24', firewall: 'ufw' }).join('\n'),
+    describePortsToOpen({
+      role: 'worker',
+      address: '192.0.2.2',
+      subnet: '192.0.2.0/24',
+      firewall: 'ufw',
+      podNetwork,
+    }).join('\n'),
     `
 ufw is active. Flotilla has allowed the traffic of its own pods, and has opened no port.
 To open the ports that the other machines need, run this, and repeat it for each machine outside 192.0.2.0/24:
 
     sudo ufw allow from 192.0.2.0/24 to any port 10250,10053 proto tcp
-    sudo ufw allow from 192.0.2.0/24 to any port 10053,4789 proto udp
+    sudo ufw allow from 192.0.2.0/24 to any port 10053,10244 proto udp
 
 Published ports stay closed until you open them. This opens those of Ingresses; do the same for the port of a
 LoadBalancer, a node port or a host port:
@@ -29,7 +38,7 @@ t.test("a failed join suspects a server's firewall only if that server was silen
     });
   for (const code of ['ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH']) t.ok(mayBeFirewalled(failure(code)), code);
   for (const error of [failure('ECONNREFUSED'), new Error('other'), undefined]) t.notOk(mayBeFirewalled(error));
-  t.match(withAdvice(failure('ETIMEDOUT'), adviseOpeningServer('192.0.2.2')), {
+  t.match(withAdvice(failure('ETIMEDOUT'), adviseOpeningServer('192.0.2.2', podNetwork)), {
     code: 'DISCOVERY_FAILED',
     message: /^no server\nIf ufw is active there.*\n.* from 192.0.2.2 to any port 6443,[^]*\nIf firewalld is/,
     cause: { message: 'no server' },

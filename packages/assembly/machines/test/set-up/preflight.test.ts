@@ -81,6 +81,7 @@ t.test('requiredMachinePorts lists the documented ports for servers and workers'
   const common = [
     '6444/tcp the API load balancer',
     '10250/tcp the kubelet',
+    '10244/udp the pod network (WireGuard)',
     '4789/udp the pod network (VXLAN)',
     '10053/udp cluster DNS',
     '10053/tcp cluster DNS',

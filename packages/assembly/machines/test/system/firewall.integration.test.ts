@@ -2,6 +2,7 @@
 import { onOwnSystem } from '../support/own-system.ts';
 import { sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import t from 'tap';
+import { podNetworks } from '@flotilla/network';
 import { adviseOpeningTunnel, describePortsToOpen } from '../../dist/set-up/firewall-advice.js';
 import { activeFirewall, commandsToOpen } from '../../dist/system/firewall.js';
 import { noteForwarding, restoreForwarding } from '../../dist/system/forwarding.js';
@@ -33,7 +34,13 @@ void t.test(
 void t.test(
   "the firewall advice depends on the machine's role, its subnet, and which side is dropping the packets",
   async (t) => {
-    const site = { role: 'worker', address: '192.0.2.2', subnet: '192.0.2.0/24', firewall: 'ufw' } as const;
+    const site = {
+      role: 'worker',
+      address: '192.0.2.2',
+      subnet: '192.0.2.0/24',
+      firewall: 'ufw',
+      podNetwork: podNetworks.plain,
+    } as const;
     const cases = [
       [describePortsToOpen({ ...site, firewall: undefined }), /^$/],
       [describePortsToOpen(site), /from 192.0.2.0\/24 to any port 10250,10053 proto tcp\n.* 10053,4789 proto udp/],

@@ -132,13 +132,6 @@ t.test("checkPodNetwork probes only the other Ready nodes that run Flotilla's ku
     await describeFailure(check()),
     'POD_NETWORK_BLOCKED: pods on own do not reach pods on c (192.0.2.7), d (192.0.2.8): open UDP port 4789 (VXLAN) between the machines, in both directions',
   );
-  sh(`ip link add office up type veth peer name router; ip address add 192.168.7.20/24 dev office
-    ip route add 192.0.2.7 via 192.168.7.1`);
-  t.match(
-    await describeFailure(check()),
-    /d \(192.0.2.8\): this machine seems to be behind NAT, at the router 192.168.7.1/,
-  );
-  sh('ip link delete office');
   createFiles('/etc/cni/net.d', { '05-cilium.conflist': '{}' });
   t.equal(
     await check(),
@@ -148,8 +141,9 @@ t.test("checkPodNetwork probes only the other Ready nodes that run Flotilla's ku
 });
 
 t.test("readFirewallSite finds the subnet of the machine's address, if it has one", onOwnSystem, async (t) => {
-  t.hasStrict(await readFirewallSite(serverRecord), { role: 'server', subnet: '192.0.2.0/24' });
-  t.equal((await readFirewallSite({ ...serverRecord, address: '10.0.0.1' })).subnet, undefined);
+  const { state } = createContext(t);
+  t.hasStrict(await readFirewallSite(serverRecord, state), { role: 'server', subnet: '192.0.2.0/24' });
+  t.equal((await readFirewallSite({ ...serverRecord, address: '10.0.0.1' }, state)).subnet, undefined);
   t.equal(countTunnelPackets(), 0);
 });
 

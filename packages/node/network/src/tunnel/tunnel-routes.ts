@@ -28,6 +28,9 @@ export const tunnelTable = '245';
  */
 export const outsidePorts = ['22', '2379-2380', '6443', '10250'] as const;
 
+/** The UDP ports of this tunnel, and of one that the administrator may run between the same addresses. */
+export const wireguardPorts = [wireguard.port, 51_820] as const;
+
 /** The packet marks with which `tunnel-rules.ts` makes a reply take the path of its request. */
 export const pathMarks = { inside: 0x0400_0000, outside: 0x0800_0000 } as const;
 
@@ -50,7 +53,7 @@ function wantedRules({ phase, isBehindNat }: TunnelSetup): ReadonlyMap<number, s
   const rules = [
     `fwmark ${pathMarks.inside}/${pathMarks.inside} ${enter}`,
     `iif lo fwmark ${pathMarks.outside}/${pathMarks.outside} ${skip}`,
-    `iif lo ipproto ${udp} sport ${wireguard.port} ${skip}`,
+    ...wireguardPorts.map((port) => `iif lo ipproto ${udp} sport ${port} ${skip}`),
     ...outsidePorts.flatMap((port) => ['dport', 'sport'].map((end) => `iif lo ipproto ${tcp} ${end} ${port} ${skip}`)),
     // Pods keep the API while the tunnel is down. Behind NAT, a server's own address may be unreachable outside it.
     `ipproto ${tcp} dport 6443 ${isBehindNat ? 'nop' : skip}`,

@@ -7,7 +7,7 @@ import { tunnelAddressIn } from '@flotilla/api';
 import { probeNamespace, vxlan, wireguard } from '../machine/kernel-network.ts';
 import { portsForPods } from '../machine/machine-firewall.ts';
 import { egressRules } from '../machine/node-rules.ts';
-import { type TunnelSetup, outsidePorts, pathMarks, visibleAddressOf } from './tunnel-routes.ts';
+import { type TunnelSetup, outsidePorts, pathMarks, visibleAddressOf, wireguardPorts } from './tunnel-routes.ts';
 
 export const tunnelRuleTable = 'ip flotilla-tunnel';
 
@@ -49,7 +49,7 @@ chain arriving {
   ip saddr != @machines accept
   iifname "${wireguard.name}" ct direction original ${note(cameInside)}
   iifname { "${wireguard.name}", "${probeNamespace}" } accept
-  udp dport ${wireguard.port} accept
+  udp dport { ${wireguardPorts.join(', ')} } accept
   tcp dport { ${outsidePorts.join(', ')} } accept
   ${send(pathMarks.outside)}
   ct state new ${note(cameOutside)}

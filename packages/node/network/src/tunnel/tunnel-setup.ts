@@ -29,7 +29,7 @@ import {
   tunnelTable,
 } from './tunnel-routes.ts';
 import { tunnelRuleTable, tunnelRules } from './tunnel-rules.ts';
-import { openDevice, peerCorrections } from './wireguard.ts';
+import { hasExpired, openDevice, peerCorrections } from './wireguard.ts';
 
 /** Returns the directory of the tunnel's key and setup, given the kubelet's `--root-dir`. */
 export const tunnelDirectoryIn = (rootDirectory: string): string => join(rootDirectory, 'tunnel');
@@ -90,7 +90,7 @@ export async function applySetup(setup: TunnelSetup, options: SetupOptions): Pro
     if (device.port !== wireguard.port) kernel = await readRouting();
     if (settings.length === 0) return;
     await runTool(['wg', 'set', wireguard.name, ...settings]);
-    changes.push(`wg set ${wireguard.name}`);
+    if (!device.peers.some((peer) => hasExpired(peer, clock.wallMs()))) changes.push(`wg set ${wireguard.name}`);
   };
   const correctRouting = async (): Promise<void> => {
     const link = findLink(kernel.links);

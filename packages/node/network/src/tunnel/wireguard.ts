@@ -84,6 +84,10 @@ export function hasSession({ handshakeAtSeconds }: DevicePeer, nowMs: number): b
   return handshakeAtSeconds > 0 && nowMs / 1_000 - handshakeAtSeconds < sessionSeconds;
 }
 
+export function hasExpired(peer: DevicePeer, nowMs: number): boolean {
+  return peer.handshakeAtSeconds > 0 && !hasSession(peer, nowMs);
+}
+
 interface PeerChanges {
   readonly wanted: readonly Peer[];
   /** The peers that this process has configured last. */
@@ -92,12 +96,16 @@ interface PeerChanges {
   readonly nowMs: number;
 }
 
-/** Returns the arguments of `wg set` that correct the peers. A peer that is right is not mentioned. This is pure. */
+/**
+ * Returns the arguments of `wg set` that correct the peers. A peer that is right is not mentioned. One whose session has
+ * expired is created anew, because WireGuard would reject its handshakes for good if its clock has been set back.
+ */
 export function peerCorrections({ wanted, earlier, present, nowMs }: PeerChanges): readonly string[] {
   const wantedKeys = new Set(wanted.map(({ publicKey }) => publicKey));
-  const presentByKey = new Map(present.map((peer) => [peer.publicKey, peer]));
+  const stays = (peer: DevicePeer): boolean => wantedKeys.has(peer.publicKey) && !hasExpired(peer, nowMs);
+  const presentByKey = new Map(present.filter(stays).map((peer) => [peer.publicKey, peer]));
   const earlierHosts = new Map(earlier.map(({ publicKey, hosts }) => [publicKey, hosts[0]]));
-  const gone = present.filter(({ publicKey }) => !wantedKeys.has(publicKey));
+  const gone = present.filter((peer) => !stays(peer));
   const chooseEndpoint = ({ publicKey, hosts: [host], allowedIps: [podRange = ''] }: Peer): string | undefined => {
     const found = presentByKey.get(publicKey);
     // A node behind NAT that has replaced its key is still where its old key was.
