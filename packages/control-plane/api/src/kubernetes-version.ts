@@ -3,5 +3,5 @@ export const kubernetesVersion = { major: 1, minor: 37 } as const;
 
 const { major, minor } = kubernetesVersion;
 
-/** The version string, with Flotilla's release as build metadata: `v1.37.0+flotilla.0.2.0`. */
-export const gitVersion = `v${major}.${minor}.0+flotilla.0.2.0`;
+/** The version string, with Flotilla's release as build metadata. */
+export const gitVersion = `v${major}.${minor}.0+flotilla.0.3.0`;
