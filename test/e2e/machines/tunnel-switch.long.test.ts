@@ -1,4 +1,4 @@
-/** Tests how a running cluster switches from VXLAN to WireGuard, and how a worker reaches it by IPv6. */
+/** Tests how a running cluster switches from VXLAN to WireGuard, and workers with unusual addresses. */
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import t from 'tap';
@@ -101,4 +101,16 @@ void t.test('a worker that has only IPv6 joins at the IPv6 address of a server',
   t.match(await first.sh('wg show flotilla-wg endpoints'), '[2001:db8::b]:10244');
   t.match(await second.flotilla('leave', '--yes'), { code: 0 });
   t.equal(await tracesOn(second), '');
+});
+
+void t.test('a worker joins with an address that its route to the servers does not prefer', options, async (t) => {
+  const hosts = await openHosts(t);
+  const [first, second] = await Promise.all([hosts.add('a'), hosts.add('w')]);
+  await second.sh('ip address add 192.0.2.50/24 dev eth0');
+  const a = startMachine(first, 'init');
+  await a.ready();
+  const w = startMachine(second, 'join', await createToken(a, 'worker'), '--address', '192.0.2.50');
+  await w.ready();
+  t.match(w.daemon.output(), 'pods reach the pods of a');
+  t.match(await first.sh('wg show flotilla-wg allowed-ips'), '192.0.2.50/32');
 });

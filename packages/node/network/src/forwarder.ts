@@ -14,6 +14,8 @@ interface Backend {
   readonly name: string;
   readonly host: string;
   readonly port: number;
+  /** The source address of connections to the backend. Default: the route's. */
+  readonly localAddress?: string;
 }
 
 export interface ForwarderOptions {
@@ -140,9 +142,8 @@ function forwardToFirstLive(client: Socket, candidates: readonly Backend[], forw
       else clock.after(roundPauseMs, () => tryNext(0), { unref: true });
       return;
     }
-    const attempt = track(
-      createConnection({ host: candidate.host, port: candidate.port, noDelay: true, allowHalfOpen: true }),
-    );
+    const { name: _, ...target } = candidate;
+    const attempt = track(createConnection({ ...target, noDelay: true, allowHalfOpen: true }));
     backend = attempt;
     let answeredBefore = answered.get(candidate.name);
     // Give up on this backend only if it has not responded to any other connection either. Otherwise it is busy rather

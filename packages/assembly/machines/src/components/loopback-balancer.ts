@@ -5,7 +5,7 @@
  * clients' watches would otherwise hang for minutes.
  */
 import { type Logger, createTaskGroup, endAll, systemRandomness, untilSharedMoment, repeat } from '@flotilla/base';
-import { type Component, loopback, stateDirectoryAt } from '@flotilla/cluster';
+import { type Component, type IpRoute, loopback, queryIp, stateDirectoryAt } from '@flotilla/cluster';
 import { readApiServers, splitHostPort } from '@flotilla/api-client/daemon';
 import { type Forwarder, startForwarder } from '@flotilla/network';
 import { type ApiProbe, openApiProbe } from '../clients/api-probe.ts';
@@ -15,6 +15,8 @@ export interface LoopbackBalancerOptions {
   readonly stateDirectory: string;
   /** `host:port` of this machine's API server, if it has one. */
   readonly own: string | undefined;
+  /** The address from which a worker prefers to connect, because the API server takes that as proof that it has it. */
+  readonly source?: string;
   /**
    * The interval between probes while the API servers in use are ready. If it evenly divides the renewal period of the
    * node's Lease, each renewal coincides with a probe.
@@ -30,17 +32,20 @@ const unreadyPeriodMs = 1_000;
 const probeLimits = { connectMs: 1_500, answerMs: 5_000 };
 
 export const loopbackBalancer: Component<LoopbackBalancerOptions> = {
-  async start({ port, stateDirectory, own, probePeriodMs }, context) {
+  async start({ port, stateDirectory, own, source, probePeriodMs }, context) {
     const [logger, clock] = [context.logger(), context.clock];
     const state = stateDirectoryAt(stateDirectory);
     const probe = openApiProbe(state, probeLimits);
     let current = own ?? anyOf(readApiServers(state.apiServers));
     const servers = (): readonly string[] =>
       [...new Set([current, own, ...readApiServers(state.apiServers)])].filter((server) => server !== undefined);
-    const backends = () =>
-      servers()
+    const localAddress = await findOverruledSource(source, servers());
+    const backends = () => {
+      const all = servers()
         .filter(probe.isCurrent)
         .map((name) => ({ name, ...splitHostPort(name) }));
+      return localAddress === undefined ? all : [...all.map((backend) => ({ ...backend, localAddress })), ...all];
+    };
     const forwarder = await startForwarder({ listen: { host: loopback, port }, backends, clock, logger });
     const probing = { forwarder, servers, own, logger, probe };
     const group = createTaskGroup();
@@ -54,6 +59,18 @@ export const loopbackBalancer: Component<LoopbackBalancerOptions> = {
     return { stopped: group.stopped, close };
   },
 };
+
+/** Returns `source` if the route to one of the servers prefers another address of this machine. */
+async function findOverruledSource(
+  source: string | undefined,
+  servers: readonly string[],
+): Promise<string | undefined> {
+  if (source === undefined) return undefined;
+  const routes = await Promise.all(
+    servers.map((server) => queryIp<IpRoute>('route', 'get', splitHostPort(server).host)),
+  );
+  return routes.flat().some(({ prefsrc }) => prefsrc !== source) ? source : undefined;
+}
 
 interface Probing {
   readonly forwarder: Forwarder;

@@ -57,6 +57,7 @@ export function planLoopbackBalancer({
     port: spec.balancerPort,
     stateDirectory: state.root,
     own: ownApiServer(machine),
+    ...(!machine.server && !spec.isBehindNat && { source: machine.address }),
     probePeriodMs: (spec.timings.monitorGraceSeconds * 1000) / 8,
   };
   return [{ waitsFor: ['certificates'], options }];

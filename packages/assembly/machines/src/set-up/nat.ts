@@ -8,7 +8,7 @@ import { httpsCall } from '../trust/https-call.ts';
 import { throwOnProblems } from './preflight.ts';
 
 /**
- * Asks a server from which address it sees this machine, and marks a worker as behind NAT if that is not its own.
+ * Asks a server from which address it sees this machine, and marks a worker as behind NAT if that is none of its own.
  * @throws OperatingError `PREFLIGHT_FAILED` if the machine is a server behind NAT
  */
 export async function detectNat(
@@ -18,14 +18,14 @@ export async function detectNat(
 ): Promise<MachineRecord> {
   // A server of 0.2.0 does not tell.
   const { source = record.address } = await httpsCall({ url: `${server}/livez?source`, authority, signal });
+  const isDirect = source === record.address || (await ownAddresses()).some(({ address }) => address === source);
   const sight = `the cluster sees this machine at ${source}, and not at ${record.address}`;
-  if (record.role === 'server') {
-    const isDirect = (await ownAddresses()).some(({ address }) => address === source);
+  if (record.role === 'server' && (!isDirect || record.isBehindNat)) {
     const rule = 'servers must reach each other directly, by IPv4 and without NAT. Join this machine as a worker';
-    if (!isDirect || record.isBehindNat) throwOnProblems([isDirect ? rule : `${sight}: ${rule}`]);
-    return record;
+    throwOnProblems([isDirect ? rule : `${sight}: ${rule}`]);
   }
-  if (source === record.address) return record;
+  // Other CNI plugins may have their own way through NAT.
+  if (isDirect || record.ignoresCni === false) return record;
   report(`${sight}, so it joins from behind NAT, and needs no open port`);
   return { ...record, isBehindNat: true };
 }

@@ -24,7 +24,7 @@ const nodeSharing = (name: string, settings: unknown) =>
   nodeWith(name, { annotations: { [configReport.settings]: JSON.stringify(settings) } });
 
 t.test(
-  "a joining server must match the existing servers' timings and API server flags, while a worker must match only their node monitor grace period",
+  "a joining server must match the existing servers' timings and API server flags, while a worker must match only their node monitor grace period and network",
   async (t) => {
     const policyIn = (directory: string, digit: string): string =>
       `--audit-policy-file=${directory}/${digit.repeat(64)}`;
@@ -45,11 +45,15 @@ t.test(
         nodes: nodeTimings,
         electionTtlSeconds: 99,
         rebalance: false,
+        trustedNetwork: true,
         store: { heartbeatIntervalMs: 99, electionTimeoutMs: 999 },
       }),
       Object.keys(own),
     );
-    t.strictSame(settingsFor({ nodes: nodeTimings }, workerRecord), { 'nodes.monitorGraceSeconds': 99 });
+    t.strictSame(settingsFor({ nodes: nodeTimings }, workerRecord), {
+      'nodes.monitorGraceSeconds': 99,
+      trustedNetwork: 'false',
+    });
   },
 );
 

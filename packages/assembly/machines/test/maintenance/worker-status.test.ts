@@ -15,7 +15,7 @@ t.test("a worker adds its own check to the server's, and shows a Node that has n
     [full],
   );
   t.strictSame([checked, members, elections, lastBackupMs], [['this machine', 'the nodes'], [], [], undefined]);
-  const unreported = { certificatesExpireMs: undefined, lastSnapshotMs: undefined };
+  const unreported = { isEncrypted: false, certificatesExpireMs: undefined, lastSnapshotMs: undefined };
   t.strictSame(nodes, [{ name: 'new', role: 'worker', address: '', version: '', isReady: false, ...unreported }]);
 });
 

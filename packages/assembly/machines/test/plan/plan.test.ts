@@ -111,7 +111,7 @@ t.test('machine-specific components are planned with their files, addresses and 
     ],
     ['node-objects', api, { dnsAddress: '10.96.0.10' }],
     ['node-credential', [], { nodeName, kubeconfig, stateDirectory, server: 'https://127.0.0.1:6444', own }],
-    ['server-list', node, { kubeconfig, serversFile }],
+    ['server-list', node, { kubeconfig, serversFile, isBehindNat: false }],
     ['manifests', api, { nodeName, folder: '/etc/flotilla/manifests', isRequired: false }],
     ['node-report', node, { nodeName, kubeconfig, stateDirectory, annotations }],
     [

@@ -83,7 +83,7 @@ t.test(
       `ip6 saddr fd00:244:1::/64 ip6 daddr != ${pods6} fib daddr type unicast goto egress`,
       `oifname "flotilla-vxlan" ip6 saddr != ${pods6} masquerade`,
     ]);
-    t.equal(readChain(rules, 'egress')[0], 'udp sport { 4789, 53 } masquerade to :32768-65535');
+    t.equal(readChain(rules, 'egress')[0], 'udp sport { 4789, 10244, 53 } masquerade to :32768-65535');
   },
 );
 
