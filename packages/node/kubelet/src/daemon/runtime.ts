@@ -78,6 +78,7 @@ export const defaultSandboxCidr = '10.244.0.0/24';
 export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
   const { name, rootDirectory, clusterId, nodeName, nodeAddress, logger } = choice;
   const { podCidr = defaultSandboxCidr, namespacesPid, ipv6, imageDirectory, registries, registryProxy } = choice;
+  const { reportedAddress: hostPodAddress = nodeAddress } = choice.network;
   const directory = runtimeDirectoryIn(rootDirectory);
   const common = {
     directory,
@@ -103,7 +104,13 @@ export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
       subPathDirectory: join(rootDirectory, 'sub-paths'),
       importDirectory: join(rootDirectory, 'image-imports'),
     };
-    return openContainerdRuntime({ ...common, ...place, podCidr: ranges || undefined, nodeAddress, registries });
+    return openContainerdRuntime({
+      ...common,
+      ...place,
+      podCidr: ranges || undefined,
+      nodeAddress: hostPodAddress,
+      registries,
+    });
   }
   const more = {
     ipv6,
@@ -128,7 +135,7 @@ export async function openRuntime(choice: RuntimeChoice): Promise<NodeRuntime> {
       'pods can reach only each other; to connect them to other networks, run the kubelet as root with the address of the machine as --node-ip',
     );
   }
-  const network = { hasMachineNetwork: usesMachine, podCidr, ...(usesMachine && { nodeAddress, cni }) };
+  const network = { hasMachineNetwork: usesMachine, podCidr, ...(usesMachine && { nodeAddress, hostPodAddress, cni }) };
   return openStandaloneSandbox({ ...common, ...more, ...network, endsWhenKilled: choice.endsWhenKilled });
 }
 

@@ -14,6 +14,9 @@ export const tunnelRuleTable = 'ip flotilla-tunnel';
 /** Conntrack mark bits that record how the packets of a connection's client have come or gone. */
 const [cameOutside, cameInside, wentInside] = [0x0200_0000, 0x0400_0000, 0x0800_0000];
 
+/** An ICMP error does not count. It goes through the tunnel even if it is about a connection outside, such as the tunnel's own. */
+const fromClient = 'ct direction original ct state != related';
+
 const has = (bit: number): string => `ct mark & ${bit} != 0`;
 const note = (bit: number): string => `ct mark set ct mark | ${bit}`;
 const send = (mark: number): string => `meta mark set meta mark | ${mark}`;
@@ -47,7 +50,7 @@ chain arriving {
   type filter hook prerouting priority -80
   iifname "${uplink}" ip saddr ${pods} drop
   ip saddr != @machines accept
-  iifname "${wireguard.name}" ct direction original ${note(cameInside)}
+  iifname "${wireguard.name}" ${fromClient} ${note(cameInside)}
   iifname { "${wireguard.name}", "${probeNamespace}" } accept
   udp dport { ${wireguardPorts.join(', ')} } accept
   tcp dport { ${outsidePorts.join(', ')} } accept
@@ -61,7 +64,7 @@ chain answering {
 }
 chain leaving {
   type filter hook postrouting priority 120
-  oifname "${wireguard.name}" ip daddr @machines ct direction original ${note(wentInside)}
+  oifname "${wireguard.name}" ip daddr @machines ${fromClient} ${note(wentInside)}
   oifname != "${uplink}" accept
   ct direction original ${has(wentInside)} drop
   ct direction reply ${has(cameInside)} drop

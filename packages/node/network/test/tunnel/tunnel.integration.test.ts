@@ -119,6 +119,8 @@ t.test('nothing of a pod or a Service crosses the link in clear, whatever the ma
   for (const damage of damages) {
     sh(`${damage}\n${datagrams}`);
     pod.run(datagrams);
+    // A packet for the tunnel's closed port causes an ICMP error.
+    peer.run(`bash -c 'echo >/dev/udp/10.244.1.5/9' || true`);
     await untilConnected();
   }
   t.match(JSON.stringify(machine.logger.lines), /repaired the pod network.*wg set/);

@@ -57,6 +57,8 @@ export interface SandboxRuntimeOptions {
   readonly podCidr: string;
   /** The node's IP address, which is also the IP of `hostNetwork` pods. Default: the first address of `podCidr`. */
   readonly nodeAddress?: string;
+  /** The IP of `hostNetwork` pods. Default: `nodeAddress`. */
+  readonly hostPodAddress?: string | undefined;
   /** The IPv6 pod CIDR and node address, in a dual-stack cluster. Pods then get an IP of each family. */
   readonly ipv6?: NodeIpv6 | undefined;
   /**
@@ -97,7 +99,7 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
   const { namespaces, directory, owner, podCidr, podMaxPids = defaultPodMaxPids, clock } = options;
   const { imageDirectory = imageDirectoryFor(directory), registries, registryProxy, privatePaths = [] } = options;
   const firstAddress = ipv4Text(parseCidr(podCidr).first);
-  const { nodeAddress = firstAddress } = options;
+  const { nodeAddress = firstAddress, hostPodAddress = nodeAddress } = options;
   claimDirectory(directory, owner);
   const lock = lockDirectory(directory);
   const users = userNamespaceOf(namespaces.identity);
@@ -117,7 +119,7 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
         podMaxPids,
         namespaces,
         links,
-        nodeAddresses: options.ipv6 ? [nodeAddress, options.ipv6.nodeAddress] : [nodeAddress],
+        nodeAddresses: options.ipv6 ? [hostPodAddress, options.ipv6.nodeAddress] : [hostPodAddress],
         users,
         keepId,
         images,
@@ -150,7 +152,7 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     ownUser: keepId?.ids.user.own,
     missesMount: (path) => !isSameInside(namespaces, realpathSync(path)),
     stats: processStats(containers, { clock, podsHaveNetworks: true }),
-    streaming: processStreaming({ containers, clock, dialPod: podDialer(namespaces, containers, nodeAddress) }),
+    streaming: processStreaming({ containers, clock, dialPod: podDialer(namespaces, containers, hostPodAddress) }),
     fileOwners: users.hasOtherUsers ? fileOwners(users) : undefined,
     podsHaveOwnPorts: true,
     ignores: [...findIgnoredFields.sandbox, ...(users.hasOtherUsers ? [] : groupFields)],
