@@ -77,8 +77,6 @@ export const clusterConfigDescriptions: KeyDescriptions = {
   'images.registries':
     'The [file](component-configs.md#registriesyaml) with the mirrors, certificates and credentials of image registries.',
   electionTtlSeconds: `${timings.electionTtlSeconds} A component with only one replica has a lease of at least 90 s.`,
-  trustedNetwork:
-    'Whether pod traffic between the machines goes [unencrypted](../guides/private-network.md#a-trusted-network) through VXLAN, instead of WireGuard.',
   'nodes.monitorGraceSeconds': `${timings['nodes.monitorGraceSeconds']} If a node's Lease lasts longer, that duration applies.`,
   'nodes.shutdownGraceSeconds':
     "The time limit in seconds for all pods of a node that shuts down, as in Kubernetes' graceful node shutdown. The pods end as Failed, and critical pods get the last third of the time. With 0, each pod gets its own grace period and starts again with the cluster.",
@@ -111,6 +109,8 @@ export const machineConfigDescriptions: KeyDescriptions = {
     'The [folder of manifests](../guides/configure-a-machine.md#a-folder-of-manifests) that the server applies.',
   externalAddresses:
     'The addresses at which clients reach this machine [through NAT](../guides/expose-services.md#an-address-behind-nat), in addition to those of `--external-address`.',
+  trustedNetwork:
+    'Whether pod traffic between the machines goes [unencrypted](../guides/private-network.md#a-trusted-network) through VXLAN, instead of WireGuard.',
   'nodes.monitorGraceSeconds': `${timings['nodes.monitorGraceSeconds']} This is also the duration of the node's Lease.`,
   'nodes.podEvictionSeconds': `${timings['nodes.podEvictionSeconds']} A change applies only to new pods.`,
   'nodes.notReadyEvictionSeconds':

@@ -103,7 +103,7 @@ scenario(
     await t.test('flotilla join names the port that a firewall blocks, and rolls back', fullSizeOnly, async (t) => {
       for (const [protocol, port] of [
         ['tcp', 2380],
-        ['udp', 4789],
+        ['udp', 10_244],
       ] as const) {
         const unblock = await hosts.blockPort(host, protocol, port);
         await checkUndone(t, startMachine(host, 'join', token), new RegExp(`${protocol} port ${port}`, 'i'));

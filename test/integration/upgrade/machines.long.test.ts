@@ -57,13 +57,16 @@ async function switchBuild(server: Host, build: string): Promise<() => Promise<v
 /**
  * Waits until `flotilla status` finds no problem, as docs/guides/upgrading.md advises before the next machine is
  * upgraded.
+ * @param expected matches the findings that may remain
  */
-async function untilStatusIsClean(t: Test, server: Host): Promise<void> {
+async function untilStatusIsClean(t: Test, server: Host, expected = /^$/): Promise<void> {
   const isClean = async (): Promise<boolean> => {
     const status = await server.sh('flotilla status 2>&1 || true');
     // Ignore findings about a lack of CPU time. They depend on the machine that runs the test, and say nothing about
     // the upgrade.
-    const findings = status.split('\n').filter((line) => /^[!?] /.test(line) && !line.includes('starved of CPU'));
+    const findings = status
+      .split('\n')
+      .filter((line) => /^[!?] /.test(line) && !line.includes('starved of CPU') && !expected.test(line));
     for (const finding of findings) t.comment(finding);
     return status.includes('MEMBER') && findings.length === 0;
   };
@@ -139,7 +142,7 @@ void t.test(
       for (const server of servers) {
         const untilReady = await switchBuild(server, builds.current);
         await untilReady();
-        await untilStatusIsClean(t, server);
+        await untilStatusIsClean(t, server, server === servers.at(-1) ? undefined : /offers no WireGuard tunnel/);
         // The cluster must work while its machines run different builds.
         await writers.untilEachHasWritten();
         await workload.exercise();
@@ -148,6 +151,7 @@ void t.test(
       await load.stop();
     }
     t.strictSame(load.failures, [], `all ${load.requests()} requests to the LoadBalancer were answered`);
+    t.notMatch(await first.sh('ip -brief link'), 'flotilla-vxlan', 'the cluster has switched to WireGuard');
     await workload.check(t, { restarts: 0 });
     const acknowledged = writers.acknowledged();
     const stored = new Set((await kubectl('get', 'configmaps', '-o', 'name')).split('\n'));

@@ -15,7 +15,8 @@ export {
   writeCniConfig,
 } from './machine/managed-network.ts';
 export { podLinkSysctls } from './machine/sysctls.ts';
-export { answersProbe, placeOnly, watchPeers } from './peer-health.ts';
+export { answersProbe } from './machine/probe.ts';
+export { placeOnly, watchPeers } from './peer-health.ts';
 export { type ProbeFailure, type ProbeTargets, probePodNetwork } from './pod-probe.ts';
 export { chooseNetwork, type NetworkChoice } from './network-choice.ts';
 export { createPodRoutes, type PodRouteSettings } from './pod-routes.ts';

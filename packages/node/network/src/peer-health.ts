@@ -17,10 +17,10 @@ import {
   type Suspects,
   createTaskGroup,
   dialTcp,
-  errorCodeOf,
   repeat,
   untilSharedMoment,
 } from '@flotilla/base';
+import { answersProbe } from './machine/probe.ts';
 
 export interface PeerHealthOptions {
   readonly client: ApiClient;
@@ -33,25 +33,6 @@ export interface PeerHealthOptions {
 }
 
 const periodMs = 1_000;
-/** The timeout of one probe. It is long enough for the kernel to retransmit a lost SYN once. */
-const timeoutMs = 1_500;
-/** The port that is probed (`discard`). Nothing listens at a probe address, so the expected response is a TCP reset. */
-const probePort = 9;
-
-/** Returns true if an address, normally a node's probe address, responds to a TCP connection attempt, even with a reset. */
-export async function answersProbe(address: string, dial: Dial, clock: Clock, port = probePort): Promise<boolean> {
-  const over = new AbortController();
-  // The extra 1 ms timer lets the event loop first process a response that arrived while this process was stalled.
-  const timer = clock.after(timeoutMs, () => clock.after(1, () => over.abort()));
-  try {
-    (await dial({ host: address, port }, { signal: over.signal })).destroy();
-    return true;
-  } catch (error) {
-    return errorCodeOf(error) === 'ECONNREFUSED';
-  } finally {
-    timer.cancel();
-  }
-}
 
 export function watchPeers({
   client,

@@ -23,7 +23,7 @@ import {
 } from '@flotilla/base';
 import { createSocketFactory } from '@flotilla/linux';
 import { vxlan, wireguard } from './machine/kernel-network.ts';
-import { answersProbe } from './peer-health.ts';
+import { answersProbe } from './machine/probe.ts';
 
 export interface ProbeTargets {
   /** TCP servers, as `host:port`. */

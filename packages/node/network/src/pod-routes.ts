@@ -20,7 +20,7 @@ import { type CleanupHook, createTableKeeper, registerCleanupHook } from '@floti
 import { hasLegacyIptables } from './machine/machine-firewall.ts';
 import { probeNamespace } from './machine/kernel-network.ts';
 import { followLinkChanges } from './machine/link-changes.ts';
-import { type MachineNetworkSettings, createMachineNetwork } from './machine/machine-network.ts';
+import { type MachineNetworkSettings, createMachineNetwork } from './machine-network.ts';
 import { routesRemoval } from './machine/managed-network.ts';
 import { placeOnly } from './peer-health.ts';
 

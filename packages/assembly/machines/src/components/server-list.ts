@@ -7,7 +7,7 @@ import { createInformer } from '@flotilla/api-client';
 import { createTaskGroup, errorMessageOf } from '@flotilla/base';
 import { type Component, rememberApiServers } from '@flotilla/cluster';
 import { startWithClient } from '@flotilla/api-client/daemon';
-import { externalApiServers } from '../clients/external-servers.ts';
+import { externalApiServers } from '../trust/external-servers.ts';
 
 export interface ServerListOptions {
   readonly kubeconfig: string;

@@ -6,8 +6,8 @@
 import { createHash } from 'node:crypto';
 import type { Annotation, Finding, Node } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
-import type { MachineSpec } from '../spec.ts';
-import { machineConfigFile } from './machine-config.ts';
+import type { ClusterSpec } from '@flotilla/cluster';
+import { type MachineConfig, machineConfigFile } from './machine-config.ts';
 
 /** The keys of the Node annotations in which a machine reports the state of its config. */
 export const configReport = {
@@ -44,7 +44,7 @@ export function sharedSettings({
   apiServer,
   controllers,
   config,
-}: MachineSpec): SharedSettings {
+}: ClusterSpec & { readonly config: MachineConfig }): SharedSettings {
   const ofNodes = {
     'nodes.monitorGraceSeconds': timings.monitorGraceSeconds,
     trustedNetwork: String(config.trustedNetwork),

@@ -94,8 +94,9 @@ export async function checkJoin(
   await refuseOldServers([new URL(cluster.server).host], cluster.authority);
   const skewMs = await retryWhileUnavailable(context, () => measureClockSkew(cluster, context));
   throwOnProblems(clockProblems(clock.wallMs(), skewMs));
+  const isExternal = request.join.externalServers?.some((one) => cluster.server === `https://${one}`) === true;
   const fresh = earlier ?? (await newRecord(request, context, new URL(cluster.server).hostname));
-  const record = await retryWhileUnavailable(context, () => detectNat(fresh, cluster, context));
+  const record = await retryWhileUnavailable(context, () => detectNat(fresh, { ...cluster, isExternal }, context));
   if (record.role === 'server') return { cluster, record };
   const api = createApiClient({
     transport: 'rest',
@@ -165,7 +166,7 @@ export async function obtainCredentials(
   const { state, signal, waits, report } = context;
   const { cluster, record } = checked;
   const node = { ...cluster, nodeName: record.nodeName, state, signal, waits };
-  rememberApiServers(state.apiServers, join.servers);
+  rememberApiServers(state.apiServers, [...(record.isBehindNat ? (join.externalServers ?? []) : []), ...join.servers]);
   if (record.role === 'worker') {
     await writeKeyFile(certificateFiles(state.pki, 'ca').certificate, cluster.authority);
     await enrollJoiningNode({ ...node, credential: { token: join.token } });

@@ -8,12 +8,13 @@ import { httpsCall } from '../trust/https-call.ts';
 import { throwOnProblems } from './preflight.ts';
 
 /**
- * Asks a server from which address it sees this machine, and marks a worker as behind NAT if that is none of its own.
+ * Asks a server from which address it sees this machine, and marks a worker as behind NAT if that is none of its
+ * own, or if only an external address of the server has answered.
  * @throws OperatingError `PREFLIGHT_FAILED` if the machine is a server behind NAT
  */
 export async function detectNat(
   record: MachineRecord,
-  { server, authority }: ClusterInfo,
+  { server, authority, isExternal }: ClusterInfo & { readonly isExternal: boolean },
   { signal, report }: MachineContext,
 ): Promise<MachineRecord> {
   // A server of 0.2.0 does not tell.
@@ -25,8 +26,10 @@ export async function detectNat(
     throwOnProblems([isDirect ? rule : `${sight}: ${rule}`]);
   }
   // Other CNI plugins may have their own way through NAT.
-  if (isDirect || record.ignoresCni === false) return record;
-  report(`${sight}, so it joins from behind NAT, and needs no open port`);
+  if ((isDirect && !isExternal) || record.ignoresCni === false) return record;
+  report(
+    `${isDirect ? "this machine does not reach the servers' own addresses" : sight}, so it joins from behind NAT, and needs no open port`,
+  );
   return { ...record, isBehindNat: true };
 }
 

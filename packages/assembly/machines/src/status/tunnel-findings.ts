@@ -55,8 +55,8 @@ function stragglerFindings(node: Node): readonly Finding[] {
   const { name } = node.metadata;
   const { stage, problem } = readTunnelReport(node) ?? {};
   const about = { subject: `node/${name}` };
-  if (stage === 'unable') {
-    const cause = `the pods of ${name} are cut off, because it can't set up WireGuard: ${problem}`;
+  if (problem !== undefined) {
+    const cause = `the pods of ${name} may be cut off, because it can't set up WireGuard: ${problem}`;
     return [{ ...about, code: 'pod-network-blocked', cause, remedy: 'fix that, or join the machine again' }];
   }
   if (stage === undefined || stage === 'sending') return [];

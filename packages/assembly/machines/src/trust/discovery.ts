@@ -4,7 +4,7 @@
  * token is never sent until the server has been verified.
  */
 import { type ConfigMap, clusterInfoSignature } from '@flotilla/api';
-import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, sleep, systemClock } from '@flotilla/base';
 import { authorityHash } from '@flotilla/cluster';
 import { isUnavailableStatus, serverUnavailable } from '../retry.ts';
 import { type ClusterInfo, clusterInfo, readClusterInfo, signatureIn } from './cluster-info.ts';
@@ -12,6 +12,8 @@ import { httpsCall } from './https-call.ts';
 import type { JoinString } from './join-string.ts';
 
 const path = `/api/v1/namespaces/${clusterInfo.namespace}/configmaps/${clusterInfo.name}`;
+/** How much later the external addresses are tried, so that a machine in the servers' own network does not use them. */
+const headStartMs = 3_000;
 
 /**
  * Contacts all servers in the join string concurrently, and returns the first one that is verified as belonging to the
@@ -23,15 +25,20 @@ export async function discoverCluster(
   join: JoinString,
   options: { readonly signal: AbortSignal },
 ): Promise<ClusterInfo> {
+  const all = [...join.servers, ...(join.externalServers ?? [])];
   const done = new AbortController();
   const signal = AbortSignal.any([options.signal, done.signal]);
   try {
-    return await Promise.any(join.servers.map((address) => discoverAt(`https://${address}`, join, signal)));
+    const attempts = all.map(async (address, i) => {
+      if (i >= join.servers.length) await sleep(systemClock, headStartMs, signal);
+      return await discoverAt(`https://${address}`, join, signal);
+    });
+    return await Promise.any(attempts);
   } catch (error) {
     options.signal.throwIfAborted();
     const errors: readonly unknown[] = error instanceof AggregateError ? error.errors : [error];
     if (errors.some((one) => errorCodeOf(one) === 'TOKEN_REJECTED')) throw tokenRejected();
-    const reasons = errors.map((one, i) => `\n  ${join.servers[i]}: ${reasonOf(one)}`).join('');
+    const reasons = errors.map((one, i) => `\n  ${all[i]}: ${reasonOf(one)}`).join('');
     throw new OperatingError('DISCOVERY_FAILED', `no server of the cluster could be reached and verified:${reasons}`, {
       cause: error,
     });

@@ -21,7 +21,7 @@ import { type Round, type WaitContext, authorityHash, waitUntil } from '@flotill
 import { isTransient } from '../retry.ts';
 import { clusterInfo, flotillaConfig, readClusterInfo } from './cluster-info.ts';
 import { type MachineRole, formatJoinString } from './join-string.ts';
-import { externalApiServers } from '../clients/external-servers.ts';
+import { externalApiServers } from './external-servers.ts';
 
 export type { MachineRole };
 
@@ -78,16 +78,22 @@ export async function createJoinString(request: TokenRequest): Promise<string> {
   const up = await eventually(request, 'an endpoint of the Service default/kubernetes', () => apiServers(api));
   const readSettings = async () => (await unlessNotFound(api.resource(configMaps).get(flotillaConfig)))?.data ?? {};
   const { virtualAddress } = await eventually(request, "the cluster's settings", readSettings);
-  const own = new URL(server).hostname === virtualAddress ? [new URL(server).host, ...up] : up;
+  const servers = new URL(server).hostname === virtualAddress ? [new URL(server).host, ...up] : up;
   const listServers = () => api.resource(nodes).list({ labelSelector: serverLabel });
   const external = role === 'worker' ? externalApiServers((await listServers()).items) : [];
-  const servers = [...new Set([...own, ...external])];
+  const externalServers = [...new Set(external)].filter((one) => !servers.includes(one));
   const [id, secret] = [randomText(6), randomText(role === 'worker' ? 16 : 32)];
   const endMs = Date.now() + ttlMs;
   await api
     .resource(secrets)
     .create(tokenSecret(role, { id, secret, expiration: new Date(endMs).toISOString().replace(/\.\d+/, '') }));
-  return formatJoinString({ role, token: `${id}.${secret}`, servers, caHash: authorityHash(authority) });
+  return formatJoinString({
+    role,
+    token: `${id}.${secret}`,
+    servers,
+    externalServers,
+    caHash: authorityHash(authority),
+  });
 }
 
 function tokenSecret(

@@ -35,7 +35,7 @@ export interface TunnelReport {
   readonly externalAddresses?: readonly string[] | undefined;
   /** The names of some nodes that don't answer through the tunnel. In the stage `sending`, only servers are listed. */
   readonly unreached?: readonly string[] | undefined;
-  /** The reason for the stage `unable`. */
+  /** The reason for the stage `unable`, or why the rest of the report is outdated. */
   readonly problem?: string | undefined;
 }
 

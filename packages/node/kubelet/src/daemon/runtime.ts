@@ -32,7 +32,7 @@ export interface RuntimeChoice {
   readonly podCidr: string | undefined;
   /** The node's IPv6 address and IPv6 pod CIDR. Set only in a dual-stack cluster. */
   readonly ipv6: NodeIpv6 | undefined;
-  readonly network: Pick<NetworkChoice, 'usesMachine' | 'cni'>;
+  readonly network: Pick<NetworkChoice, 'usesMachine' | 'cni' | 'reportedAddress'>;
   /** Maximum number of processes per pod, or `Infinity` for no limit. */
   readonly podMaxPids: number;
   /**

@@ -57,12 +57,16 @@ const isSourceIn = (zoneText: string, range: string): boolean => zoneText.includ
 const readZone = (): string => (existsSync(zoneFile) ? readFileSync(zoneFile, 'utf8') : '');
 
 /**
- * Configures a running firewalld to forward traffic from the pod CIDR, and to accept it at the given TCP ports.
+ * Configures a running firewalld to forward traffic from the pod CIDR, and to accept it at the given TCP and UDP ports.
  * `firewall-cmd` is slow, so it runs only if something is missing from the kernel's rules.
  * @returns a description of each change made
  * @throws OperatingError `NETWORK_SETUP_FAILED` if a command fails
  */
-export async function trustInFirewalld(range: string, ports: readonly number[]): Promise<readonly string[]> {
+export async function trustInFirewalld(
+  range: string,
+  ports: readonly number[],
+  udpPorts: readonly number[] = [],
+): Promise<readonly string[]> {
   const table = await runTool(['nft', 'list', 'table', 'inet', 'firewalld']);
   const earlier = readJson(receiptFile, isReceipt);
   const isOurs = earlier?.range === range && isSourceIn(readZone(), range);
@@ -71,8 +75,11 @@ export async function trustInFirewalld(range: string, ports: readonly number[]):
   const source = [`--zone=${zone ?? 'trusted'}`, `--add-source=${range}`];
   const changes = hasZoneFor(range, table) ? [] : [source];
   if (zone === undefined || isOurs) {
+    const accepting = (protocol: string) => (port: number) =>
+      `rule family="ipv4" source address="${range}" port port="${port}" protocol="${protocol}" accept`;
     const rules = [
-      ...ports.map((port) => `rule family="ipv4" source address="${range}" port port="${port}" protocol="tcp" accept`),
+      ...ports.map(accepting('tcp')),
+      ...udpPorts.map(accepting('udp')),
       `rule priority="32767" family="ipv4" source address="${range}" reject`,
     ];
     const limits = ['--zone=trusted', ...rules.map((rule) => `--add-rich-rule=${rule}`)];

@@ -10,6 +10,7 @@ export const vxlan = { name: 'flotilla-vxlan', port: 4789, id: 244 } as const;
  * have. The overhead is that of WireGuard over IPv6.
  */
 export const wireguard = { name: 'flotilla-wg', port: 10_244, overheadBytes: 80 } as const;
+export const tunnelRuleTable = 'ip flotilla-tunnel';
 /**
  * The name of the network namespace that holds the node's probe address (which other nodes use for health checks), and
  * of the link to that namespace.

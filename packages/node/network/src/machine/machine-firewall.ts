@@ -17,11 +17,12 @@ import { shareZone, trustInFirewalld } from './firewalld.ts';
  */
 export const portsForPods = [6443, 10_250, 10_249, 9153, 10_257, 10_259];
 
+const dnsPort = 10_053;
 /**
  * The ports of the DNS server and the ingress controller. They are accepted from the WireGuard tunnel, because only nodes
  * send through it, and the administrator may have opened them only for one link or subnet.
  */
-const portsForNodes = [10_053, 10_080, 10_443];
+const portsForNodes = [dnsPort, 10_080, 10_443];
 
 /** A chain as `nft --json` lists it. */
 interface Chain {
@@ -94,7 +95,7 @@ export function createMachineFirewall(options: MachineFirewallOptions): MachineF
       }
       return [
         ...(await openIptables()),
-        ...(hasFirewalld ? await trustInFirewalld(pods, [...portsForPods, ...portsForNodes]) : []),
+        ...(hasFirewalld ? await trustInFirewalld(pods, [...portsForPods, ...portsForNodes], [dnsPort]) : []),
         ...(hasFirewalld && options.tunnel ? await shareZone(wireguard.name, uplink.ifname) : []),
       ];
     },

@@ -9,7 +9,6 @@ import { probeAddressIn } from '@flotilla/api';
 import { removeOwnTree } from '@flotilla/base';
 import { readScript } from '@flotilla/base/child-process';
 import { runNft, writeJson } from '@flotilla/linux';
-import { tunnelRuleTable } from '../tunnel/tunnel-rules.ts';
 import { admissionTable } from './admission-rules.ts';
 import { ownCniFile } from './cni.ts';
 import { distrustInFirewalld } from './firewalld.ts';
@@ -19,6 +18,7 @@ import {
   probeNamespace,
   readKernelNetwork,
   routeProtocol,
+  tunnelRuleTable,
   vxlan,
   vxlanOverheadBytes,
   wireguard,

@@ -1,5 +1,5 @@
 /** Keeps a node's `TunnelReport` on its Node, also after a restore of the store has brought back an older one. */
-import { type Node, type TunnelReport, isReason, nodes, tunnelAnnotation } from '@flotilla/api';
+import { type Node, type TunnelReport, isReason, nodes, readTunnelReport, tunnelAnnotation } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { type Clock, type Logger, Wakeup, errorMessageOf, repeat } from '@flotilla/base';
 
@@ -35,7 +35,10 @@ export function createReportWriter({ client, clock, logger }: ReportWriterOption
       await write(node, report, signal);
     } catch (error) {
       // The API server has rejected the address or the key. `flotilla status` shows its reason.
-      if (isReason(error, 'Forbidden')) await write(node, { stage: 'unable', problem: errorMessageOf(error) }, signal);
+      // A node that has switched keeps its published key and address, which its peers go on using.
+      const published = readTunnelReport(node);
+      const kept = published?.stage === 'sending' ? published : ({ stage: 'unable' } as const);
+      if (isReason(error, 'Forbidden')) await write(node, { ...kept, problem: errorMessageOf(error) }, signal);
       throw error;
     }
   };

@@ -4,7 +4,7 @@
  */
 import { probeAddressIn } from '@flotilla/api';
 import { type Clock, dialTcp } from '@flotilla/base';
-import { answersProbe } from '../peer-health.ts';
+import { answersProbe } from '../machine/probe.ts';
 import type { Peer } from './tunnel-plan.ts';
 
 export interface ServerWatch {

@@ -28,8 +28,8 @@ export const tunnelTable = '245';
  */
 export const outsidePorts = ['22', '2379-2380', '6443', '10250'] as const;
 
-/** The UDP ports of this tunnel, and of one that the administrator may run between the same addresses. */
-export const wireguardPorts = [wireguard.port, 51_820] as const;
+/** The port of a tunnel that the administrator may run between the same addresses. */
+const usualWireguardPort = 51_820;
 
 /** The packet marks with which `tunnel-rules.ts` makes a reply take the path of its request. */
 export const pathMarks = { inside: 0x0400_0000, outside: 0x0800_0000 } as const;
@@ -52,8 +52,10 @@ function wantedRules({ phase, isBehindNat }: TunnelSetup): ReadonlyMap<number, s
   const [icmp, tcp, udp, sctp] = [1, 6, 17, 132];
   const rules = [
     `fwmark ${pathMarks.inside}/${pathMarks.inside} ${enter}`,
-    `iif lo fwmark ${pathMarks.outside}/${pathMarks.outside} ${skip}`,
-    ...wireguardPorts.map((port) => `iif lo ipproto ${udp} sport ${port} ${skip}`),
+    `fwmark ${pathMarks.outside}/${pathMarks.outside} ${skip}`,
+    `iif lo ipproto ${udp} sport ${wireguard.port} ${skip}`,
+    // Both ports must match, because any client may draw this one as its source port.
+    `iif lo ipproto ${udp} sport ${usualWireguardPort} dport ${usualWireguardPort} ${skip}`,
     ...outsidePorts.flatMap((port) => ['dport', 'sport'].map((end) => `iif lo ipproto ${tcp} ${end} ${port} ${skip}`)),
     // Pods keep the API while the tunnel is down. Behind NAT, a server's own address may be unreachable outside it.
     `ipproto ${tcp} dport 6443 ${isBehindNat ? 'nop' : skip}`,

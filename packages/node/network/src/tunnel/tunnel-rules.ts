@@ -7,9 +7,7 @@ import { tunnelAddressIn } from '@flotilla/api';
 import { probeNamespace, vxlan, wireguard } from '../machine/kernel-network.ts';
 import { portsForPods } from '../machine/machine-firewall.ts';
 import { egressRules } from '../machine/node-rules.ts';
-import { type TunnelSetup, outsidePorts, pathMarks, visibleAddressOf, wireguardPorts } from './tunnel-routes.ts';
-
-export const tunnelRuleTable = 'ip flotilla-tunnel';
+import { type TunnelSetup, outsidePorts, pathMarks, visibleAddressOf } from './tunnel-routes.ts';
 
 /** Conntrack mark bits that record how the packets of a connection's client have come or gone. */
 const [cameOutside, cameInside, wentInside] = [0x0200_0000, 0x0400_0000, 0x0800_0000];
@@ -22,7 +20,7 @@ const note = (bit: number): string => `ct mark set ct mark | ${bit}`;
 const send = (mark: number): string => `meta mark set meta mark | ${mark}`;
 
 /**
- * Returns the content of {@link tunnelRuleTable}.
+ * Returns the content of the tunnel's table.
  * @param uplink the name of the link that has the machine's address
  */
 export function tunnelRules(setup: TunnelSetup, uplink: string): string {
@@ -40,21 +38,25 @@ chain passing {
 }
 
 /**
- * `cameOutside` is set only by a connection's first packet, so a forged packet can't lure replies out of the tunnel. The
- * packet mark in `arriving` lets a packet from outside pass a strict reverse path filter.
+ * A connection to the node's address gets `cameOutside` only from its first packet, so a forged packet can't lure replies
+ * out of the tunnel. Any other, such as one that this machine forwards as another's gateway, never uses the tunnel. The
+ * mark on a packet from outside lets it pass a strict reverse path filter.
  */
-function pathChains({ phase, clusterRanges: [pods] }: TunnelSetup, uplink: string): string {
+function pathChains({ phase, nodeAddress, clusterRanges: [pods] }: TunnelSetup, uplink: string): string {
   if (phase === 'sends VXLAN') return '';
   return `
 chain arriving {
   type filter hook prerouting priority -80
   iifname "${uplink}" ip saddr ${pods} drop
+  ct direction reply ct mark & ${cameOutside | cameInside} == ${cameOutside} ${send(pathMarks.outside)}
   ip saddr != @machines accept
   iifname "${wireguard.name}" ${fromClient} ${note(cameInside)}
-  iifname { "${wireguard.name}", "${probeNamespace}" } accept
-  udp dport { ${wireguardPorts.join(', ')} } accept
-  tcp dport { ${outsidePorts.join(', ')} } accept
-  ${send(pathMarks.outside)}
+  iifname "${wireguard.name}" accept
+  ${fromClient} ct original ip daddr != { ${nodeAddress}, ${pods} } ${note(cameOutside)}
+  iifname "${probeNamespace}" accept
+  udp dport ${wireguard.port} accept
+  ip daddr ${nodeAddress} tcp dport { ${outsidePorts.join(', ')} } accept
+  ip daddr != @machines ${send(pathMarks.outside)}
   ct state new ${note(cameOutside)}
 }
 chain answering {

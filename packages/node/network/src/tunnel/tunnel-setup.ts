@@ -2,9 +2,9 @@
  * Applies a `TunnelSetup` to the kernel, and keeps it on disk, so that the tunnel returns after a boot without the API
  * server. The functions throw OperatingError `NETWORK_SETUP_FAILED` or `NFT_FAILED` if a program fails.
  */
-import { mkdirSync, rmSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Clock, endAll, isRecord } from '@flotilla/base';
+import { type Clock, endAll, isRecord, removeOwnTree } from '@flotilla/base';
 import { replaceFile } from '@flotilla/base/atomic-file';
 import { readJson, runNft, tableRemoval, tableReplacement } from '@flotilla/linux';
 import {
@@ -13,6 +13,7 @@ import {
   describeCorrection,
   findUplink,
   queryNetwork,
+  tunnelRuleTable,
   wireguard,
 } from '../machine/kernel-network.ts';
 import { runTool } from '../machine/run-tool.ts';
@@ -28,7 +29,7 @@ import {
   tunnelLinkCorrections,
   tunnelTable,
 } from './tunnel-routes.ts';
-import { tunnelRuleTable, tunnelRules } from './tunnel-rules.ts';
+import { tunnelRules } from './tunnel-rules.ts';
 import { hasExpired, openDevice, peerCorrections } from './wireguard.ts';
 
 /** Returns the directory of the tunnel's key and setup, given the kubelet's `--root-dir`. */
@@ -82,14 +83,15 @@ export async function applySetup(setup: TunnelSetup, options: SetupOptions): Pro
     const device = await openDevice(findLink(kernel.links));
     const key = await keys.current();
     const settings = [
-      ...(device.publicKey === key.publicKey ? [] : ['private-key', key.file]),
+      ...(device.publicKey === key.publicKey ? [] : ['private-key', '/dev/stdin']),
       ...(device.port === wireguard.port ? [] : ['listen-port', String(wireguard.port)]),
       ...peerCorrections({ wanted: setup.peers, earlier, present: device.peers, nowMs: clock.wallMs() }),
     ];
     // The device is new, and `wireguard-go` has changed the link.
     if (device.port !== wireguard.port) kernel = await readRouting();
     if (settings.length === 0) return;
-    await runTool(['wg', 'set', wireguard.name, ...settings]);
+    // The key comes through a pipe, because Ubuntu's AppArmor profile lets `wg` open files only in /etc/wireguard.
+    await runTool(['sh', '-c', 'cat -- "$0" 2>&- | wg "$@"', key.file, 'set', wireguard.name, ...settings]);
     if (!device.peers.some((peer) => hasExpired(peer, clock.wallMs()))) changes.push(`wg set ${wireguard.name}`);
   };
   const correctRouting = async (): Promise<void> => {
@@ -134,5 +136,5 @@ export async function removeTunnel(directory: string, uplink: string): Promise<v
     await applyCorrections(commands.map((command) => ({ tool: 'ip', command })));
     correctSysctl({ path: `ipv4/conf/${uplink}/src_valid_mark`, value: 0 });
   }
-  rmSync(directory, { recursive: true, force: true });
+  await removeOwnTree(directory);
 }

@@ -3,7 +3,14 @@
  * Node. Until the Nodes are known, it maintains the setup that it saved last.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { type Node, type TunnelReport, isServerNode, readTunnelReport, tunnelAddressIn } from '@flotilla/api';
+import {
+  type Node,
+  type TunnelReport,
+  internalAddressOf,
+  isServerNode,
+  readTunnelReport,
+  tunnelAddressIn,
+} from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { type Clock, type Logger, type TaskGroup, errorMessageOf, repeat, untilSharedMoment } from '@flotilla/base';
 import { pinMasqueradedConnections } from '@flotilla/linux';
@@ -148,17 +155,19 @@ export class Tunnel {
     const hasRelays = !role.isServer && (end.isBehindNat || members.some(({ address }) => address === undefined));
     const servers = new Set(members.flatMap(({ nodeName, isServer }) => (isServer ? nodeName : [])));
     this.#watched = hasRelays && phase !== 'sends VXLAN' ? peers.filter(({ nodeName }) => servers.has(nodeName)) : [];
-    return { ...end, phase, peers, machines: this.#withLingering(members.flatMap(({ address }) => address ?? [])) };
+    return { ...end, phase, peers, machines: this.#listMachines(nodes) };
   }
 
-  #withLingering(current: readonly string[]): readonly string[] {
+  /** Returns the members' addresses, and earlier ones that a Node still has or has just had. */
+  #listMachines(nodes: readonly Node[]): readonly string[] {
     const { clock, nodeAddress } = this.#options;
-    const machines = new Set(current);
+    const machines = new Set(this.#members.flatMap(({ address }) => address ?? []));
+    const reported = new Set(nodes.map(internalAddressOf));
     for (const address of this.#setup?.machines ?? []) {
       const endMs = this.#lingering.get(address) ?? clock.monotonicMs() + lingerMs;
       this.#lingering.delete(address);
       if (machines.has(address) || address === nodeAddress || endMs < clock.monotonicMs()) continue;
-      this.#lingering.set(address, endMs);
+      if (!reported.has(address)) this.#lingering.set(address, endMs);
       machines.add(address);
     }
     return [...machines].sort();

@@ -11,7 +11,7 @@ import { type TableKeeper, firewallMarks } from '@flotilla/linux';
 import { createRecordingLogger } from '@flotilla/base/test/support/bench';
 import { hasZoneFor } from '../../dist/machine/firewalld.js';
 import { inputFilterTables } from '../../dist/machine/machine-firewall.js';
-import { createMachineNetwork } from '../../dist/machine/machine-network.js';
+import { createMachineNetwork } from '../../dist/machine-network.js';
 import { findMissingTables } from '../../dist/machine/managed-network.js';
 import { asRootOfNode, createUplink, ownNode, settings, startPod } from '../support/machine.ts';
 

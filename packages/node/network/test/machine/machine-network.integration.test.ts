@@ -18,7 +18,7 @@ import {
 import { removeMachineNetwork, writeCniConfig } from '@flotilla/network';
 import { applyCorrections } from '../../dist/machine/kernel-network.js';
 import { followLinkChanges } from '../../dist/machine/link-changes.js';
-import { type MachineNetworkSettings, createMachineNetwork } from '../../dist/machine/machine-network.js';
+import { type MachineNetworkSettings, createMachineNetwork } from '../../dist/machine-network.js';
 import { hasLegacyIptables } from '../../dist/machine/machine-firewall.js';
 import { correctSysctl } from '../../dist/machine/sysctls.js';
 import {

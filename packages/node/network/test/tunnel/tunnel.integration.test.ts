@@ -159,13 +159,24 @@ t.test('the tunnel returns without the API server, with the key that has replace
   t.equal(sh('wg show flotilla-wg public-key'), next);
 });
 
-t.test('a machine that has no tunnel yet is answered outside it', options, async (t) => {
-  const { peer } = await startPair(t);
-  const server = spawn('busybox', 'nc -ll -p 2049 -e cat'.split(' '));
-  t.teardown(() => void server.kill());
-  await until('it is answered', () => peer.run('echo hello | busybox nc -w 2 192.0.2.11 2049 || true') === 'hello');
-  t.pass();
-});
+t.test(
+  'what another machine opens outside the tunnel is answered outside, also if it is forwarded',
+  options,
+  async (t) => {
+    const { peer, pod } = await startPair(t);
+    const listen = 'busybox nc -ll -p 2049 -e cat'.split(' ');
+    const servers = [[], ['-t', String(pod.child.pid), '-n']].map((enter) => spawn('nsenter', [...enter, ...listen]));
+    t.teardown(() => servers.forEach((server) => server.kill()));
+    // The pod stands for a host that the peer reaches through this machine.
+    sh('ip route add 198.51.100.7 dev pod0af40105');
+    pod.run('ip address add 198.51.100.7 dev eth0');
+    peer.run('ip route add 198.51.100.7 via 192.0.2.11');
+    for (const host of ['192.0.2.11', '198.51.100.7']) {
+      const echo = (): string => peer.run(`echo hello | busybox nc -w 2 ${host} 2049 2>&1 || true`);
+      await t.resolves(until(`${host} answers`, () => echo() === 'hello'));
+    }
+  },
+);
 
 t.test('a masqueraded connection survives the switch, which waits for a handshake', options, async (t) => {
   const peer = startPeer(t);

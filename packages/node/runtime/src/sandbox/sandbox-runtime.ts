@@ -55,7 +55,7 @@ export interface SandboxRuntimeOptions {
    * host network.
    */
   readonly podCidr: string;
-  /** The node's IP address, which is also the IP of `hostNetwork` pods. Default: the first address of `podCidr`. */
+  /** The node's IP address, which is the pods' gateway. Default: the first address of `podCidr`. */
   readonly nodeAddress?: string;
   /** The IP of `hostNetwork` pods. Default: `nodeAddress`. */
   readonly hostPodAddress?: string | undefined;

@@ -3,12 +3,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { internalAddressOf, nodes, services } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { busyboxImage } from '../../support/hosts/containers.ts';
-import type { Host } from '../../support/hosts/host.ts';
-import type { Hosts } from '../../support/hosts/hosts.ts';
-import { segments } from '../../support/hosts/network.ts';
-import { eventually } from './machines.ts';
-import { type Kubectl, kubectlOn, namespace, podsOn } from './web-workload.ts';
+import { busyboxImage } from '../../../support/hosts/containers.ts';
+import type { Host } from '../../../support/hosts/host.ts';
+import type { Hosts } from '../../../support/hosts/hosts.ts';
+import { segments } from '../../../support/hosts/network.ts';
+import { eventually } from '../machines.ts';
+import { type Kubectl, kubectlOn, namespace, podsOn } from '../web-workload.ts';
 
 export const marker = 'private-marker';
 export const nodePort = 30_080;

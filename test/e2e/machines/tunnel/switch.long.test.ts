@@ -2,10 +2,10 @@
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import t from 'tap';
-import { readFindings } from '../../chaos/cluster/sickness.ts';
-import { type Hosts, hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
-import { missingTools } from '../../support/tools.ts';
-import { type Machine, adminClient, createToken, eventually, startMachine, tracesOn } from './machines.ts';
+import { readFindings } from '../../../chaos/cluster/sickness.ts';
+import { type Hosts, hostsMissing, openHosts } from '../../../support/hosts/hosts.ts';
+import { missingTools } from '../../../support/tools.ts';
+import { type Machine, adminClient, createToken, eventually, startMachine, tracesOn } from '../machines.ts';
 import { echoNodePort, echoPort, marker, startCapture, startMarkedWorkload } from './marked-traffic.ts';
 
 const options = { skip: hostsMissing() || missingTools('tcpdump') };

@@ -4,10 +4,11 @@
  */
 import { type Node, isServerNode, nodes, readTunnelReport } from '@flotilla/api';
 import t, { type Test } from 'tap';
-import type { Host } from '../../support/hosts/host.ts';
-import { type Hosts, hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
-import { missingTools } from '../../support/tools.ts';
-import { readFindings } from '../../chaos/cluster/sickness.ts';
+import { busyboxImage } from '../../../support/hosts/containers.ts';
+import type { Host } from '../../../support/hosts/host.ts';
+import { type Hosts, hostsMissing, openHosts } from '../../../support/hosts/hosts.ts';
+import { missingTools } from '../../../support/tools.ts';
+import { readFindings } from '../../../chaos/cluster/sickness.ts';
 import {
   type Machine,
   adminClient,
@@ -16,7 +17,7 @@ import {
   startMachine,
   stateDirectory,
   tracesOn,
-} from './machines.ts';
+} from '../machines.ts';
 import { keepSending, marker, startCapture, startMarkedWorkload } from './marked-traffic.ts';
 
 const names = ['a', 'b', 'c', 'n', 'o', 'w'] as const;
@@ -111,9 +112,6 @@ async function testTraffic(t: Test, bench: Bench): Promise<void> {
   });
   await t.test('a volume moves from one worker behind NAT to the other', async (t) => {
     const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Mi' } } };
-    const { image } = JSON.parse(
-      await kubectl('get', 'pod', nodeOf(bench, 'n').pods[0], '-ojsonpath={.spec.containers[0]}'),
-    );
     const writer = {
       restartPolicy: 'Never',
       nodeSelector: { 'kubernetes.io/hostname': 'n' },
@@ -121,7 +119,7 @@ async function testTraffic(t: Test, bench: Bench): Promise<void> {
       containers: [
         {
           name: 'c',
-          image,
+          image: busyboxImage,
           command: ['sh', '-c', `echo ${marker} >/data/row`],
           volumeMounts: [{ name: 'data', mountPath: '/data' }],
         },
@@ -146,7 +144,8 @@ async function testFaults(t: Test, bench: Bench): Promise<void> {
     async (t) => {
       for (const address of [n.host.address, '198.51.100.77']) {
         await n.host.changeAddress(address);
-        t.pass(`the other worker reaches it after ${await reach(bench, o, 'n')} s`);
+        t.comment(`the other worker reaches it after ${await reach(bench, o, 'n')} s`);
+        t.match(await o.host.sh('curl -fsS "$1"', `${nodeOf(bench, 'n').podIp}:8080/${marker}`), marker);
       }
     },
   );
@@ -181,7 +180,7 @@ async function testFaults(t: Test, bench: Bench): Promise<void> {
     for (const damage of damages) {
       await Promise.all([b, n, w].map(({ host }) => host.sh(damage)));
       for (const from of [b, n, w]) await reach(bench, from, 'c');
-      t.pass(damage);
+      t.match(await n.host.sh('wg show flotilla-wg listen-port'), '10244', damage);
     }
   });
   await t.test('the tunnel outlives Flotilla, and returns after a boot without the API server', async (t) => {
@@ -207,7 +206,8 @@ async function testFaults(t: Test, bench: Bench): Promise<void> {
     const isRelay = (node: Node) => isServerNode(node) && readTunnelReport(node)?.publicKey === key;
     const relay = machines[(await api.resource(nodes).list()).items.find(isRelay)?.metadata.name as 'a'];
     const resume = await relay.host.pause();
-    t.pass(`they reach each other after ${await reach(bench, n, 'o')} s`);
+    t.comment(`they reach each other after ${await reach(bench, n, 'o')} s`);
+    t.notMatch(await n.host.sh(`wg show flotilla-wg allowed-ips | grep -F ${range}/`), key);
     await resume();
     await reach(bench, n, relay.host.name);
   });

@@ -7,12 +7,11 @@
 import { type Node, internalAddressOf } from '@flotilla/api';
 import { type Logger, type TaskGroup, createLock, endAll, ipFamilyOf } from '@flotilla/base';
 import { type TableKeeper, runNft, tableReplacement } from '@flotilla/linux';
-import { type TunnelHost, type TunnelSettings, Tunnel } from '../tunnel/tunnel.ts';
-import { tunnelRuleTable } from '../tunnel/tunnel-rules.ts';
-import { admissionTable } from './admission-rules.ts';
-import { createMachineFirewall } from './machine-firewall.ts';
-import { ensureProbeNamespace } from './managed-network.ts';
-import { planRoutes } from './route-plan.ts';
+import { type TunnelHost, type TunnelSettings, Tunnel } from './tunnel/tunnel.ts';
+import { admissionTable } from './machine/admission-rules.ts';
+import { createMachineFirewall } from './machine/machine-firewall.ts';
+import { ensureProbeNamespace } from './machine/managed-network.ts';
+import { planRoutes } from './machine/route-plan.ts';
 import {
   type KernelNetwork,
   type Link,
@@ -22,14 +21,15 @@ import {
   findUplink,
   probeNamespace,
   readKernelNetwork,
+  tunnelRuleTable,
   vxlan,
-} from './kernel-network.ts';
-import { type LinkMaker, arpRules, arpTable, linkRules, linkTable } from './link-rules.ts';
-import { nodeRules, nodeTable } from './node-rules.ts';
-import { createPodLinkKeeper } from './pod-link-keeper.ts';
-import type { PodLink } from './pod-links.ts';
-import { routeCorrections } from './route-corrections.ts';
-import { type Sysctl, correctSysctl, forwardingSysctl, podLinkSysctls } from './sysctls.ts';
+} from './machine/kernel-network.ts';
+import { type LinkMaker, arpRules, arpTable, linkRules, linkTable } from './machine/link-rules.ts';
+import { nodeRules, nodeTable } from './machine/node-rules.ts';
+import { createPodLinkKeeper } from './machine/pod-link-keeper.ts';
+import type { PodLink } from './machine/pod-links.ts';
+import { routeCorrections } from './machine/route-corrections.ts';
+import { type Sysctl, correctSysctl, forwardingSysctl, podLinkSysctls } from './machine/sysctls.ts';
 
 export interface MachineNetworkSettings extends NodeRanges {
   /**
