@@ -5,48 +5,35 @@
  */
 import { createToken, startMachine } from '#e2e/machines/machines.js';
 import type { Host } from '#support/hosts/host.js';
-import { type Hosts, hostsMissing, openHosts } from '#support/hosts/hosts.js';
-import { withScope } from '#support/scope.js';
-import { missingTools } from '#support/tools.js';
+import type { Hosts } from '#support/hosts/hosts.js';
 import { probeNamespace, probeNamespaceScript } from '@flotilla/network';
-import type { Benchmark, Row } from './benchmark.ts';
-import { Samples } from './samples.ts';
+import type { Row } from './benchmark.ts';
+import { benchmarkOnHosts } from './on-hosts.ts';
 
 type Pair = readonly [Host, Host];
 
 const inPod = ['ip', 'netns', 'exec', probeNamespace];
 const seconds = 5;
 
-export const benchmark: Benchmark = {
-  runs: 5,
-  async run({ runs, say }) {
-    const missing = hostsMissing() || missingTools('iperf3');
-    if (missing !== false) {
-      say(`skipped: ${missing}`);
-      return [];
+export const benchmark = benchmarkOnHosts(5, async ({ runs, say, samples, withHosts }) => {
+  await withHosts(async (hosts) => {
+    const [encrypted, plain, direct] = await Promise.all([
+      startCluster(await addPair(hosts, 'e'), '{}'),
+      startCluster(await addPair(hosts, 'p'), 'trustedNetwork: true'),
+      connectDirectly(await addPair(hosts, 'd')),
+    ]);
+    const add = (name: string, side: Row['side'], rate: number, goal?: Row['goal']): void =>
+      samples.add({ name, side, unit: 'MB/s', ...(goal && { goal }) }, rate);
+    for (let run = 0; run < runs; run++) {
+      const [ours, wg, vxlan] = [await measure(encrypted), await measure(direct), await measure(plain)];
+      add('pod to pod, beside wg', 'flotilla', ours, { of: 'ratio', is: 'at least', bound: 0.9 });
+      add('pod to pod, beside wg', 'wg', wg);
+      add('pod to pod, beside VXLAN', 'flotilla', ours);
+      add('pod to pod, beside VXLAN', 'vxlan', vxlan);
+      say(`${ours.toFixed(0)} MB/s; wg ${wg.toFixed(0)}; VXLAN ${vxlan.toFixed(0)}`);
     }
-    const samples = new Samples();
-    await withScope(async (scope) => {
-      const hosts = await openHosts(scope);
-      const [encrypted, plain, direct] = await Promise.all([
-        startCluster(await addPair(hosts, 'e'), '{}'),
-        startCluster(await addPair(hosts, 'p'), 'trustedNetwork: true'),
-        connectDirectly(await addPair(hosts, 'd')),
-      ]);
-      const add = (name: string, side: Row['side'], rate: number, goal?: Row['goal']): void =>
-        samples.add({ name, side, unit: 'MB/s', ...(goal && { goal }) }, rate);
-      for (let run = 0; run < runs; run++) {
-        const [ours, wg, vxlan] = [await measure(encrypted), await measure(direct), await measure(plain)];
-        add('pod to pod, beside wg', 'flotilla', ours, { of: 'ratio', is: 'at least', bound: 0.9 });
-        add('pod to pod, beside wg', 'wg', wg);
-        add('pod to pod, beside VXLAN', 'flotilla', ours);
-        add('pod to pod, beside VXLAN', 'vxlan', vxlan);
-        say(`${ours.toFixed(0)} MB/s; wg ${wg.toFixed(0)}; VXLAN ${vxlan.toFixed(0)}`);
-      }
-    });
-    return samples.rows();
-  },
-};
+  });
+});
 
 const addPair = (hosts: Hosts, name: string): Promise<Pair> =>
   Promise.all([hosts.add(`${name}0`), hosts.add(`${name}1`)]);

@@ -120,6 +120,7 @@ function machineKeyNote(name: string): string {
     store: { type: 'replicated' },
     apiServer: {},
     controllers: [],
+    config: {},
   };
   const mustAgree = name in sharedSettings(server as never);
   const isForServers = serverKeys.some((path) => `${name}.`.startsWith(`${path.join('.')}.`));
