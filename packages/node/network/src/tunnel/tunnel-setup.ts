@@ -2,9 +2,9 @@
  * Applies a `TunnelSetup` to the kernel, and keeps it on disk, so that the tunnel returns after a boot without the API
  * server. The functions throw OperatingError `NETWORK_SETUP_FAILED` or `NFT_FAILED` if a program fails.
  */
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Clock, endAll, isRecord, removeOwnTree } from '@flotilla/base';
+import { type Clock, endAll, isRecord, removeIfEmpty, removeOwnTree } from '@flotilla/base';
 import { replaceFile } from '@flotilla/base/atomic-file';
 import { readJson, runNft, tableRemoval, tableReplacement } from '@flotilla/linux';
 import {
@@ -135,6 +135,9 @@ export async function removeTunnel(directory: string, uplink: string): Promise<v
     await runNft(tableRemoval(tunnelRuleTable));
     await applyCorrections(commands.map((command) => ({ tool: 'ip', command })));
     correctSysctl({ path: `ipv4/conf/${uplink}/src_valid_mark`, value: 0 });
+    // `wireguard-go` leaves the directory of its socket behind.
+    rmSync(`/run/wireguard/${wireguard.name}.sock`, { force: true });
+    removeIfEmpty('/run/wireguard');
   }
   await removeOwnTree(directory);
 }
