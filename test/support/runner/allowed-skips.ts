@@ -298,6 +298,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'pods behave correctly on containerd and the sandbox runtime in a virtual machine with cgroup v2',
       ],
       'guests/nfs.long.test.ts': ['NFS volumes work on containerd and the sandbox runtime in a virtual machine'],
+      'guests/wireguard.long.test.ts': ["the tunnel works with the kernel's WireGuard"],
       'interop/helm.test.ts': [
         'Helm installs the default chart from `helm create`, with autoscaling and ingress enabled',
       ],
