@@ -74,7 +74,7 @@ void t.test(
       files: 'rm <paths...>, chown <paths...>',
       image:
         'build <directory>, load <file>, save <images...>, pull <image>, push <image>, tag <image> <name>, ls, rm <images...>, prune',
-      node: 'add [name], stop <name>, start <name>, remove|delete <name>',
+      node: 'add [name], stop <name>, start <name>, remove|delete <name>, rotate-key',
       snapshot: 'list, save, schedule',
       token: 'create, list, revoke|delete <token>',
       volume:
