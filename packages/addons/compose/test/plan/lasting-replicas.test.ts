@@ -114,7 +114,7 @@ await t.test(
 );
 
 await t.test('a task whose bind source is missing has failed', async (t) => {
-  const waiting = { reason: 'ContainerCreating', message: `${missingBindSource}: /mnt` };
+  const waiting = { reason: 'ContainerCreating', message: missingBindSource.describe('/mnt') };
   t.equal(describeReplica(pod(container({ state: { waiting } })), spec().task, 0).failure, waiting.message);
 });
 

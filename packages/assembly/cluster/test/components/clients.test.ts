@@ -72,9 +72,9 @@ void t.test("a kubelet's Lease thread gets the kubelet's current credential", as
     t.teardown(() => node.client.close());
     return node;
   };
-  const { access, ownCertificates } = await open(createKubeconfig(t).kubeconfig);
+  const { access, certificatesFor } = await open(createKubeconfig(t).kubeconfig);
   t.strictSame(access(), { target: '127.0.0.1:1', tls: tlsWith(first), metadata: undefined });
-  ownCertificates.client?.onRenewed(second);
+  certificatesFor([]).ownCertificates.client?.onRenewed(second);
   t.strictSame(access().tls, tlsWith(second));
   const { server, kubeconfig } = await serveHttp(t, (_, response) => void response.end());
   t.strictSame((await open(kubeconfig)).access(), {

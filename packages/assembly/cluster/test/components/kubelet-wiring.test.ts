@@ -19,7 +19,7 @@ async function createKubelet(more: object = {}) {
     readImageServers: (files: object) => files,
     readRegistrySettings: r.record('registries'),
     setOwnOomScore: r.record('oom', 'denied'),
-    openNodeClient: r.record('client', { client: r.closable('client'), access: 'access' }),
+    openNodeClient: r.record('client', { client: r.closable('client'), access: 'access', certificatesFor: () => ({}) }),
     awaitPodCidr: r.record('allocation', '10.244.7.0/24'),
     chooseNetwork: (_: object, allocated?: string) => ({ routes: allocated && { isManaged: true } }),
     writeCniConfig: r.record('cni'),
@@ -230,12 +230,14 @@ void t.test('openRuntime gives each container runtime its directories and its ne
     ['process', { name: 'process' }, { podCidr: undefined, hostAddress: 'a' }],
     ['containerd', { name: 'containerd' }, { podCidr: undefined, ...folders }],
     ['containerd', { name: 'containerd', podCidr: 'v4', ipv6: { podCidr: 'v6' } }, { podCidr: 'v4,v6' }],
+    ['containerd', { name: 'containerd', network: { reportedAddress: 't' } }, { nodeAddress: 't' }],
+    ['standalone', { network: { usesMachine: true, reportedAddress: 't' } }, { nodeAddress: 'a', hostPodAddress: 't' }],
     ['joined', { namespacesPid: 7 }, { namespaces: [7, 'n'], podCidr: '10.244.0.0/24', privatePaths: ['/p'] }],
     ['standalone', { network: { usesMachine: true, cni: 'cni' } }, { hasMachineNetwork: true, cni: 'cni' }],
     ['standalone', { network: { usesMachine: false } }, { hasMachineNetwork: false, nodeAddress: undefined }],
   ] as const) {
     t.strictSame(logger.lines, []);
-    await openRuntime({ name: 'sandbox', ...node, ...choice } as never);
+    await openRuntime({ name: 'sandbox', network: {}, ...node, ...choice } as never);
     hasFields(t, options(opened), { directory: '/r/runtime', owner: { clusterId: 'c', nodeName: 'n' }, ...expected });
   }
   t.match(logger.lines, [['warn', 'pods can reach only each other']]);

@@ -123,7 +123,7 @@ t.test('nothing of a pod or a Service crosses the link in clear, whatever the ma
     peer.run(`bash -c 'echo >/dev/udp/10.244.1.5/9' || true`);
     await untilConnected();
   }
-  t.match(JSON.stringify(machine.logger.lines), /repaired the pod network.*wg set/);
+  t.match(JSON.stringify(machine.logger.lines), /repaired an nftables table[^}]*flotilla-tunnel/);
   t.equal(statSync(`${machine.directory}/private-key`).mode & 0o777, 0o600);
 
   const open = connect(7_000, farMachine).on('error', () => undefined);
