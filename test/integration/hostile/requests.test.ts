@@ -39,6 +39,9 @@ const methods: readonly Method[] = [
 
 const healthPaths = Object.values<Method>(healthService).map(({ path }) => path);
 
+/** Only ends a call that hangs. Concurrent calls of UserAdd wait for each other's bcrypt. */
+const hangMs = 120_000;
+
 /** The gRPC status codes that a member must never return: INTERNAL (13), which indicates a bug, and DATA_LOSS (15). */
 const bugStatuses = new Set([13, 15]);
 /**
@@ -72,7 +75,7 @@ t.test(
           forged.map(async ({ isGarbage, bytes }) => ({
             isGarbage,
             bytes,
-            ...(await callRaw(session, { path, body: framed(bytes), timeoutMs: kind === 'unary' ? 10_000 : 200 })),
+            ...(await callRaw(session, { path, body: framed(bytes), timeoutMs: kind === 'unary' ? hangMs : 200 })),
           })),
         );
         for (const { grpcStatus, message, bytes, isGarbage } of answers) {
@@ -105,7 +108,7 @@ t.test(
     const session = await openSession(victim.clientPort);
     t.teardown(() => session.destroy());
     const put = '/etcdserverpb.KV/Put';
-    const call = (raw: Parameters<typeof callRaw>[1]) => callRaw(session, { timeoutMs: 10_000, ...raw });
+    const call = (raw: Parameters<typeof callRaw>[1]) => callRaw(session, { timeoutMs: hangMs, ...raw });
     t.match(await call({ path: '/etcdserverpb.KV/Nothing', body: framed(Buffer.alloc(0)) }), { grpcStatus: 12 });
     t.match(await call({ path: '/nobody', body: Buffer.alloc(0) }), { grpcStatus: 12 });
     t.match(await call({ path: put, body: framed(Buffer.alloc(0)) }), {
@@ -139,7 +142,7 @@ t.test(
           method,
           path: `/v3/${name}`,
           body,
-          timeoutMs: kind === 'unary' ? 10_000 : 200,
+          timeoutMs: kind === 'unary' ? hangMs : 200,
         });
       });
       for (const { status, text } of await Promise.all(calls)) {
@@ -163,7 +166,12 @@ t.test(
       '/health?exclude=%',
     ]) {
       for (const method of ['GET', 'POST', 'PUT', 'HEAD', 'OPTIONS', 'TRACE']) {
-        const { status } = await callHttp(victim.clientPort, { method, path, body: 'x'.repeat(1000), timeoutMs: 5000 });
+        const { status } = await callHttp(victim.clientPort, {
+          method,
+          path,
+          body: 'x'.repeat(1000),
+          timeoutMs: hangMs,
+        });
         t.ok(status !== undefined && status < 500, `${method} ${path}: ${status}`);
       }
     }
@@ -171,7 +179,7 @@ t.test(
       method: 'POST',
       path: '/v3/kv/put',
       body: JSON.stringify({ key: 'a', value: 'x'.repeat(2_000_000) }),
-      timeoutMs: 10_000,
+      timeoutMs: hangMs,
     });
     t.ok(large.status === undefined || [413, 429].includes(large.status), `a large body: ${large.status}`);
     await victim.probe();

@@ -199,8 +199,11 @@ async function testEvents(t: Test, store: Members): Promise<void> {
   const workers = times(contenders, () => queue.work(String, { signal: stop.signal }));
   await until(() => client.count({ prefix: 'idle/idle/' }), { equals: contenders });
   await measure('queue', async () => {
-    for (let index = 0; index < contenders; index++) await queue.add(index);
-    await untilCounts(queue, {});
+    // In a burst, the count would depend on how many items arrive before a busy client has cancelled a watch.
+    for (let index = 0; index < contenders; index++) {
+      await queue.add(index);
+      await untilCounts(queue, {});
+    }
   });
   stop.abort();
   await Promise.all(workers);

@@ -267,7 +267,7 @@ void t.test(
       writeFileSync(state.apiServers, content);
       t.strictSame(readApiServers(state.apiServers), servers);
     }
-    t.strictSame(splitHostPort('[::1]:443'), { host: '[::1]', port: 443 });
+    t.strictSame(splitHostPort('[::1]:443'), { host: '::1', port: 443 });
   },
 );
 

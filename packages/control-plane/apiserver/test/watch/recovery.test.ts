@@ -140,9 +140,10 @@ t.test('a starting API server loads every page of pods into its cache before any
   const { json: model } = await near.create(pods, pod('model'));
   const names = Array.from({ length: 2_100 }, (_, index) => `p-${1_000 + index}`);
   const put = (name: string, value: string) => store.kv.put({ key: `/registry/pods/many/${name}`, value });
-  await Promise.all(
-    names.map((name) => put(name, JSON.stringify({ ...model, metadata: { name, namespace: 'many' } }))),
-  );
+  const putPod = (name: string) => put(name, JSON.stringify({ ...model, metadata: { name, namespace: 'many' } }));
+  // On a busy machine, the last of 2,100 concurrent calls would miss their deadline.
+  for (let first = 0; first < names.length; first += 100)
+    await Promise.all(names.slice(first, first + 100).map(putPod));
   await put('the-last', 'undecodable');
 
   const log = new EventEmitter();
