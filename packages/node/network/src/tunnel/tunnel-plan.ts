@@ -101,7 +101,7 @@ function chooseRelay(
   return candidates[sum % candidates.length];
 }
 
-/** What a machine sends through, and whether it still accepts VXLAN. It never moves back in this list. */
+/** The phases of the switch from VXLAN to the tunnel. A machine never moves back in this list. */
 export type Phase = 'sends VXLAN' | 'accepts VXLAN' | 'tunnel only';
 
 interface PhaseInput {

@@ -38,7 +38,7 @@ export interface TunnelSettings extends Omit<TunnelEnd, keyof NodeRanges> {
   readonly externalAddresses: readonly string[];
 }
 
-/** What the tunnel needs from the process in which it runs. */
+/** The services that the tunnel needs from the process in which it runs. */
 export interface TunnelHost {
   readonly client: ApiClient;
   /** Asks for a call of `reconcile`. */
