@@ -28,11 +28,14 @@ t.test('fake timers stop neither the store nor its client', async (t) => {
     import { connect, startStore } from 'flotilla/store';
     mock.timers.enable();
     globalThis.performance = { now: () => 0 };
+    globalThis.setImmediate = () => console.log('used a fake');
     const store = await startStore({ members: 3 });
     const client = await connect({ endpoints: store.endpoints });
     const view = await client.view();
     await client.put('short', '', { ttlSeconds: 1 });
-    await (await store.leader()).kill();
+    const leader = await store.leader();
+    await leader.kill();
+    await connect({ endpoints: [leader.clientUrl], timeoutMs: 1000 }).catch(() => undefined);
     await client.withLock('lock', () => undefined);
     for await (const keys of view) if (!keys.has('short')) break;
     await client.close();

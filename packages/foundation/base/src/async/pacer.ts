@@ -1,5 +1,4 @@
 /** Lets a long-running loop yield regularly, so that it does not block other work on the event loop. */
-import { setImmediate } from 'node:timers/promises';
 import type { Clock } from '../time/clock.ts';
 
 /**
@@ -9,10 +8,13 @@ import type { Clock } from '../time/clock.ts';
 export type Pacer = () => Promise<void>;
 
 /** Resolves in the event loop's next iteration, after pending I/O. It suits work that counts its own slices. */
-export const yieldToEventLoop = (): Promise<void> => setImmediate();
+export const yieldToEventLoop = (): Promise<void> => new Promise((resolve) => deferToEventLoop(resolve));
 
-/** Calls `callback` in the event loop's next iteration, after pending I/O. */
-export const deferToEventLoop = (callback: () => void): void => void globalThis.setImmediate(callback);
+/**
+ * Calls `callback` in the event loop's next iteration, after pending I/O. It uses the bare global, because only that is
+ * kept real under a test's fake timers (`packages/cli/scripts/real-timers.js`).
+ */
+export const deferToEventLoop = (callback: () => void): void => void setImmediate(callback);
 
 export function createPacer(clock: Clock, sliceMs = 10): Pacer {
   let beganMs = clock.monotonicMs();
