@@ -45,12 +45,14 @@ export function visibleAddressOf({ isBehindNat, nodeAddress, ownRanges }: Tunnel
  * Returns the routing rules by priority, with the exceptions before the rules that they restrict. This machine's own
  * packets are selected by protocol, because the reverse path check of an ARP request must not find the tunnel.
  */
-function wantedRules({ phase, isBehindNat }: TunnelSetup): ReadonlyMap<number, string> {
+function wantedRules({ phase, isBehindNat, clusterRanges: [pods] }: TunnelSetup): ReadonlyMap<number, string> {
   if (phase === 'sends VXLAN') return new Map();
   const { first, last } = rulePriorities;
   const [skip, enter] = [`goto ${last}`, `lookup ${tunnelTable}`];
   const [icmp, tcp, udp, sctp] = [1, 6, 17, 132];
   const rules = [
+    // No machine has its address in this range, so packets for pods are spared the other rules.
+    `to ${pods} ${skip}`,
     `fwmark ${pathMarks.inside}/${pathMarks.inside} ${enter}`,
     `fwmark ${pathMarks.outside}/${pathMarks.outside} ${skip}`,
     `iif lo ipproto ${udp} sport ${wireguard.port} ${skip}`,
