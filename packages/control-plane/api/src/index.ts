@@ -293,6 +293,7 @@ export {
   type TunnelStage,
   hasSwitchedToTunnel,
   isServerNode,
+  isWireguardKey,
   readTunnelReport,
   serverLabel,
   tunnelAnnotation,

@@ -16,7 +16,7 @@ export const tunnelAnnotation = 'flotilla.dev/tunnel' satisfies Annotation<{
  * The stages through which a node switches from VXLAN to the tunnel, in their order.
  * - `unable`: it has no tunnel, and says why.
  * - `accepting`: it accepts packets from the tunnel, but still sends through VXLAN.
- * - `proved`: it has also completed a handshake with every other node.
+ * - `proved`: it has also completed a handshake with every node that it reaches directly.
  * - `sending`: it sends only through the tunnel.
  */
 const tunnelStages = ['unable', 'accepting', 'proved', 'sending'] as const;
@@ -39,8 +39,9 @@ export interface TunnelReport {
   readonly problem?: string | undefined;
 }
 
-/** The one base64 form of 32 bytes, so that equal keys have equal texts. */
-const keyForm = /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/;
+/** Accepts only the one base64 form of 32 bytes, so that equal keys have equal texts. */
+export const isWireguardKey = (text: string): boolean => /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/.test(text);
+
 const reportMaxLength = 4_096;
 
 /** Returns a node's report, or undefined if it has none or a malformed one. */
@@ -63,7 +64,7 @@ function isTunnelReport(value: unknown): value is TunnelReport {
     Array.isArray(list) && list.every((text) => typeof text === 'string' && isValid(text));
   return (
     tunnelStages.some((known) => known === stage) &&
-    (publicKey === undefined || areTexts([publicKey], (key) => keyForm.test(key))) &&
+    (publicKey === undefined || areTexts([publicKey], isWireguardKey)) &&
     (address === undefined || areTexts([address], isIPv4)) &&
     areTexts(externalAddresses, (one) => ipNumber(one) !== undefined) &&
     areTexts(unreached) &&

@@ -5,8 +5,9 @@
  */
 import { existsSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
+import { isWireguardKey } from '@flotilla/api';
 import { replaceFile } from '@flotilla/base/atomic-file';
-import { syncDirectory } from '@flotilla/base';
+import { OperatingError, syncDirectory } from '@flotilla/base';
 import { runTool } from '../machine/run-tool.ts';
 
 export interface TunnelKey {
@@ -46,6 +47,10 @@ export function openTunnelKeys(directory: string): TunnelKeys {
   const publicKeys = new Map<string, string>();
   const read = async (file: string): Promise<TunnelKey> => {
     const input = readFileSync(file, 'utf8');
+    if (!isWireguardKey(input.trim())) {
+      const text = `${file} holds no WireGuard key: delete it, and the node gets a new one`;
+      throw new OperatingError('NETWORK_SETUP_FAILED', text);
+    }
     const publicKey = publicKeys.get(input) ?? (await runTool(['wg', 'pubkey'], { input })).trim();
     publicKeys.set(input, publicKey);
     return { file, publicKey };

@@ -108,7 +108,7 @@ interface PhaseInput {
   readonly phase: Phase;
   readonly nodes: readonly Node[];
   readonly nodeName: string;
-  /** True if this machine has completed a handshake with every other node. */
+  /** True if this machine has completed a handshake with each of its peers, and every other node has a key. */
   readonly isProved: boolean;
 }
 

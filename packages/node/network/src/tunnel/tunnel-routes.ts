@@ -29,7 +29,7 @@ export const tunnelTable = '245';
 export const outsidePorts = ['22', '2379-2380', '6443', '10250'] as const;
 
 /** The port of a tunnel that the administrator may run between the same addresses. */
-const usualWireguardPort = 51_820;
+export const usualWireguardPort = 51_820;
 
 /** The packet marks with which `tunnel-rules.ts` makes a reply take the path of its request. */
 export const pathMarks = { inside: 0x0400_0000, outside: 0x0800_0000 } as const;

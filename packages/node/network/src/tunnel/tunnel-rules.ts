@@ -7,7 +7,7 @@ import { tunnelAddressIn } from '@flotilla/api';
 import { probeNamespace, vxlan, wireguard } from '../machine/kernel-network.ts';
 import { portsForPods } from '../machine/machine-firewall.ts';
 import { egressRules } from '../machine/node-rules.ts';
-import { type TunnelSetup, outsidePorts, pathMarks, visibleAddressOf } from './tunnel-routes.ts';
+import { type TunnelSetup, outsidePorts, pathMarks, usualWireguardPort, visibleAddressOf } from './tunnel-routes.ts';
 
 /** Conntrack mark bits that record how the packets of a connection's client have come or gone. */
 const [cameOutside, cameInside, wentInside] = [0x0200_0000, 0x0400_0000, 0x0800_0000];
@@ -40,9 +40,10 @@ chain passing {
 /**
  * A connection to the node's address gets `cameOutside` only from its first packet, so a forged packet can't lure replies
  * out of the tunnel. Any other, such as one that this machine forwards as another's gateway, never uses the tunnel. The
- * mark on a packet from outside lets it pass a strict reverse path filter.
+ * mark on a packet from outside lets it pass a strict reverse path filter. `unrouted` repeats the exceptions of the routing
+ * rules, so that nothing else leaves in clear while those or their routes are missing.
  */
-function pathChains({ phase, nodeAddress, clusterRanges: [pods] }: TunnelSetup, uplink: string): string {
+function pathChains({ phase, nodeAddress, serviceRange, clusterRanges: [pods] }: TunnelSetup, uplink: string): string {
   if (phase === 'sends VXLAN') return '';
   return `
 chain arriving {
@@ -68,8 +69,17 @@ chain leaving {
   type filter hook postrouting priority 120
   oifname "${wireguard.name}" ip daddr @machines ${fromClient} ${note(wentInside)}
   oifname != "${uplink}" accept
+  udp sport ${wireguard.port} accept
+  ip daddr { ${pods}, ${serviceRange} } drop
   ct direction original ${has(wentInside)} drop
   ct direction reply ${has(cameInside)} drop
+  ct direction original ip daddr @machines meta mark & ${pathMarks.outside} == 0 goto unrouted
+}
+chain unrouted {
+  udp sport ${usualWireguardPort} udp dport ${usualWireguardPort} accept
+  tcp dport { ${outsidePorts.join(', ')} } accept
+  tcp sport { ${outsidePorts.join(', ')} } accept
+  meta l4proto { icmp, tcp, udp, sctp } drop
 }`;
 }
 

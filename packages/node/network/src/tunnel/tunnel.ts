@@ -69,9 +69,10 @@ export class Tunnel {
   #applied: TunnelSetup | undefined;
   #saved: TunnelSetup | undefined;
   #members: readonly Member[] = [];
+  #peers: readonly Peer[] = [];
   /** The servers that this machine probes. */
   #watched: readonly Peer[] = [];
-  /** Before the switch: the other nodes with which this machine has no session. */
+  /** Before the switch: the peers with which this machine has no session. */
   #unproved: readonly string[] = [];
   /** For each machine that has gone, the monotonic time until which its address is still routed into the tunnel. */
   readonly #lingering = new Map<string, number>();
@@ -129,9 +130,9 @@ export class Tunnel {
 
   async #findUnproved(): Promise<readonly string[]> {
     const nowMs = this.#options.clock.wallMs();
-    const peers = this.#applied && this.#members.length > 0 ? (await readDevice()).peers : [];
+    const peers = this.#applied && this.#peers.length > 0 ? (await readDevice()).peers : [];
     const proved = new Set(peers.filter((peer) => hasSession(peer, nowMs)).map(({ publicKey }) => publicKey));
-    return this.#members.filter(({ publicKey }) => !proved.has(publicKey)).map(({ nodeName }) => nodeName);
+    return this.#peers.filter(({ publicKey }) => !proved.has(publicKey)).map(({ nodeName }) => nodeName);
   }
 
   #describeEnd(): Omit<TunnelSetup, 'phase' | 'peers' | 'machines'> {
@@ -147,10 +148,10 @@ export class Tunnel {
     const end = this.#describeEnd();
     const members = (this.#members = findMembers(nodes, end));
     const role = { ...end, isServer: isServerNode(own), unreached: readTunnelReport(own)?.unreached };
-    const peers = planPeers(members, role).map((peer) => this.#servers.withBestHost(peer));
+    const peers = (this.#peers = planPeers(members, role).map((peer) => this.#servers.withBestHost(peer)));
     // A device that can't be read proves nothing, and is repaired next.
     if (this.phase === 'sends VXLAN')
-      this.#unproved = await this.#findUnproved().catch(() => members.map(({ nodeName }) => nodeName));
+      this.#unproved = await this.#findUnproved().catch(() => peers.map(({ nodeName }) => nodeName));
     const phase = nextPhase({ ...end, nodes, phase: this.phase, isProved: this.#isProved(nodes) });
     const hasRelays = !role.isServer && (end.isBehindNat || members.some(({ address }) => address === undefined));
     const servers = new Set(members.flatMap(({ nodeName, isServer }) => (isServer ? nodeName : [])));

@@ -5,10 +5,10 @@
 import { hideProgram, onOwnMachine, sh } from '@flotilla/linux/test/support/own-machine';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, statSync } from 'node:fs';
+import { mkdtempSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import t, { type Test } from 'tap';
-import { type TunnelReport, nodes, readTunnelReport } from '@flotilla/api';
+import { type Node, type TunnelReport, nodes, readTunnelReport } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { createTaskGroup, systemClock } from '@flotilla/base';
 import { createRecordingLogger } from '@flotilla/base/test/support/bench';
@@ -42,10 +42,11 @@ function startPeer(t: Test) {
   return { run, publicKey, accept, answerThroughTunnel };
 }
 
-async function startMachine(t: Test, peerReport: Partial<TunnelReport>) {
+async function startMachine(t: Test, peerReport: Partial<TunnelReport>, others: readonly Node[] = []) {
   const [client, logger, group] = [createMemoryServer().client(), createRecordingLogger(), createTaskGroup()];
   const api = client.resource(nodes);
-  for (const node of [ownNode, createTunnelNode('peer', 12, { ...peerReport, isServer: true })]) await api.create(node);
+  const server = createTunnelNode('peer', 12, { ...peerReport, isServer: true });
+  for (const node of [ownNode, server, ...others]) await api.create(node);
   const directory = mkdtempSync('/run/tunnel-');
   const routes = createPodRoutes({
     ...settings,
@@ -113,6 +114,8 @@ t.test('nothing of a pod or a Service crosses the link in clear, whatever the ma
   const hasLeaked = await startCapture();
   const damages = [
     'nft flush ruleset',
+    'ip route flush table all proto 245',
+    'ip rule flush protocol kernel table 245',
     'for pid in $(pgrep -f "^wireguard-go flotilla-wg"); do kill -9 $pid; done',
     'ip link delete flotilla-wg; nft flush ruleset',
   ];
@@ -122,6 +125,7 @@ t.test('nothing of a pod or a Service crosses the link in clear, whatever the ma
     // A packet for the tunnel's closed port causes an ICMP error.
     peer.run(`bash -c 'echo >/dev/udp/10.244.1.5/9' || true`);
     await untilConnected();
+    await until('the table is back', () => sh('nft list tables').includes('flotilla-tunnel'));
   }
   t.match(JSON.stringify(machine.logger.lines), /repaired an nftables table[^}]*flotilla-tunnel/);
   t.equal(statSync(`${machine.directory}/private-key`).mode & 0o777, 0o600);
@@ -206,6 +210,29 @@ t.test('a masqueraded connection survives the switch, which waits for a handshak
     'only the link of VXLAN is left',
     () => sh('ip route show proto 244; ls /proc/sys/net/ipv4/conf | grep vxlan') === 'flotilla-vxlan',
   );
+});
+
+t.test('the switch needs no handshake with a worker that is reached through a server', options, async (t) => {
+  const peer = startPeer(t);
+  const behindNat = createTunnelNode('home', 13, { stage: 'proved', address: undefined });
+  const machine = await startMachine(t, { publicKey: peer.publicKey, stage: 'proved' }, [behindNat]);
+  const { publicKey, unreached } = await machine.awaitReport(({ stage }) => stage === 'accepting');
+  t.strictSame(unreached, ['peer']);
+  peer.accept(publicKey);
+  await machine.awaitReport(({ stage }) => stage === 'sending');
+});
+
+t.test('a damaged key file is named, and is replaced once it is deleted', options, async (t) => {
+  startPeer(t);
+  const machine = await startMachine(t, { stage: 'accepting' });
+  await machine.awaitReport(({ stage }) => stage === 'accepting');
+  const file = `${machine.directory}/private-key`;
+  writeFileSync(file, 'garbage');
+  sh('ip link delete flotilla-wg');
+  const { problem } = await machine.awaitReport(({ stage }) => stage === 'unable');
+  t.equal(problem, `${file} holds no WireGuard key: delete it, and the node gets a new one`);
+  sh(`rm ${file}; ip link delete flotilla-wg`);
+  await machine.awaitReport(({ stage }) => stage === 'accepting');
 });
 
 t.test('a machine without WireGuard keeps VXLAN, and publishes what to install', options, async (t) => {
