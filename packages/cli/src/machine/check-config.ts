@@ -24,7 +24,7 @@ export async function checkConfig(
 ): Promise<void> {
   const state = stateDirectoryAt(resolve(stateDir));
   const record = readMachineRecord(state);
-  const checked = await checkMachineConfig(record?.role ?? 'server');
+  const checked = await checkMachineConfig(record ?? { role: 'server' });
   for (const warning of checked?.warnings ?? []) screen.write(`warning: ${warning}\n`);
   if (accept) return void acceptConfig(state, checked);
   const next = record ? ' Changes take effect when Flotilla restarts: `systemctl restart flotilla`.' : '';

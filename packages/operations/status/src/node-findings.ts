@@ -8,10 +8,12 @@ import {
   findCondition,
   humanDuration,
   internalAddressOf,
+  isBehindNat,
   isReady,
 } from '@flotilla/api';
 import { explainUnreadyNode, listNodeTroubles } from '@flotilla/api/explanations';
 import { isStarved } from '@flotilla/api-client/renewal';
+import { describePort, podNetworks } from '@flotilla/network';
 import { type CheckContext, counted } from './checks.ts';
 import { diskFindings } from './disks.ts';
 import { groupBy } from './inventory.ts';
@@ -98,6 +100,12 @@ function silenceFinding(
     const cause = `node ${name} has stopped reporting, although its machine answers`;
     const remedy = `run \`flotilla status\` on ${name}: Flotilla is stopped or overloaded there, or can't reach TCP port 6443 of the servers`;
     return about(node, 'node-silent', cause, remedy);
+  }
+  // Only the tunnel leads to such a node, whereas its heartbeats travel outside.
+  if (isUp === false && isBehindNat(node) && isReady(node)) {
+    const cause = `node ${name}, which is behind NAT, does not answer through the tunnel, although it is still Ready`;
+    const remedy = `unless it has just lost power, let it reach ${describePort(podNetworks.encrypted)} of the servers, and set trustedNetwork on no machine`;
+    return about(node, 'node-down', cause, remedy);
   }
   const remedy = `check its power and its network; if the machine is gone for good, run \`flotilla node remove ${shellWord(name)}\``;
   return isUp === false

@@ -35,6 +35,7 @@ interface Facts {
   readonly annotations?: Readonly<Record<string, string>>;
   readonly failed?: readonly string[];
   readonly isCordoned?: boolean;
+  readonly address?: string;
   readonly hadUpstream?: boolean;
   readonly missingTables?: readonly string[];
   readonly report?: Partial<NodeReport>;
@@ -46,7 +47,7 @@ interface Facts {
 function surveyed(name: string, index: number, facts: Facts = {}): SurveyedNode {
   const { conditions, annotations, failed = [], missingTables = [], report, answer, portProblem } = facts;
   const status = {
-    addresses: [{ type: 'InternalIP', address: `192.0.2.${index}` }],
+    addresses: [{ type: 'InternalIP', address: facts.address ?? `192.0.2.${index}` }],
     conditions: Object.entries({ Ready: 'True', ...conditions }).map(([type, value]) => ({
       type,
       status: value,
@@ -76,6 +77,15 @@ function surveyed(name: string, index: number, facts: Facts = {}): SurveyedNode 
 type Cluster = Partial<Record<(typeof names)[number], Facts>>;
 const judge = (cluster: Cluster, type: 'machines' | 'local' = 'machines') =>
   sortFindings(nodeFindings({ nodes: names.map((name, index) => surveyed(name, index, cluster[name])), api }, type));
+
+void t.test('a worker behind NAT that still reports is not called dead if its tunnel does not answer', async (t) => {
+  const missW = { failed: [probeOf.w] };
+  const w: Facts = { address: '10.244.2.0', answer: { type: 'failed', reason: 'no answer' } };
+  const [finding, ...others] = judge({ a: missW, b: missW, w });
+  t.match(finding, { subject: 'node/w', cause: /behind NAT/, remedy: /UDP port 10244.*trustedNetwork/ });
+  t.strictSame(others, []);
+  t.match(judge({ a: missW, b: missW, w: { ...w, conditions: { Ready: 'Unknown' } } }), [{ cause: /is down/ }]);
+});
 
 void t.test('nodeFindings reports each fault once, and attributes it to the node that has the fault', async (t) => {
   const failed: KubeletAnswer = { type: 'failed', reason: 'no answer' };

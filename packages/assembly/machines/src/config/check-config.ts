@@ -20,7 +20,7 @@ export { machineConfigFile } from './machine-config.ts';
  * @throws OperatingError `CONFIG_UNREADABLE` if the file cannot be read, or `CONFIG_INVALID` if it has problems
  */
 export async function checkMachineConfig(
-  role: MachineRecord['role'],
+  { role, isBehindNat }: Pick<MachineRecord, 'role' | 'isBehindNat'>,
   file = machineConfigFile,
 ): Promise<CheckedConfig | undefined> {
   const source = readSource(file);
@@ -31,6 +31,8 @@ export async function checkMachineConfig(
   const report = (path: Path, message: string): void => void problems.push({ path, message });
   document.refuse(problems);
   validateMachineConfig(config, report);
+  if (isBehindNat === true && config.trustedNetwork)
+    report(['trustedNetwork'], 'must be false, because a worker behind NAT needs the WireGuard tunnel');
   // The flags are not checked on a worker, which may have a copy of the servers' config without the files that it
   // refers to.
   const flags = role === 'server' ? await checkApiServerFlags(config.apiServerFlags, report) : [];

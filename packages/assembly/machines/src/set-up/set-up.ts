@@ -80,7 +80,7 @@ export async function setUpMachine(request: MachineRequest, options: SetUpOption
   const known = readMachineRecord(state);
   preflight.throwOnProblems([...preflight.toolProblems(), ...service.problems()]);
   preflight.throwOnProblems(externalAddressProblems(request.externalAddresses));
-  const config = await checkConfig(request, options);
+  const config = await checkConfig(request, known, options);
   if (known?.isComplete === true)
     await resumeMachine(await resumedRecord(known, request), request, { ...options, config });
   else await setUp(request, known, { ...options, config });
@@ -96,9 +96,13 @@ export async function setUpMachine(request: MachineRequest, options: SetUpOption
   };
 }
 
-async function checkConfig(request: MachineRequest, { report }: SetUpOptions): Promise<CheckedConfig | undefined> {
+async function checkConfig(
+  request: MachineRequest,
+  known: MachineRecord | undefined,
+  { report }: SetUpOptions,
+): Promise<CheckedConfig | undefined> {
   const role = requestedRole(request);
-  const config = await checkMachineConfig(role);
+  const config = await checkMachineConfig({ role, isBehindNat: known?.isBehindNat === true });
   for (const warning of [...(config?.warnings ?? []), ...unusedFolderWarnings(role)]) report(`warning: ${warning}`);
   return config;
 }

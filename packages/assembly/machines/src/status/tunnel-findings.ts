@@ -32,7 +32,10 @@ function explainMissingKey(node: Node): Obstacle | undefined {
   if (report)
     return { why: `can't set up WireGuard: ${report.problem}`, remedy: 'fix that, and the cluster switches by itself' };
   return hasOwnKubelet(node)
-    ? { why: 'offers no WireGuard tunnel', remedy: 'upgrade Flotilla there, or remove the node if its machine is gone' }
+    ? {
+        why: 'offers no WireGuard tunnel',
+        remedy: 'upgrade Flotilla there and unset trustedNetwork, or remove the node if its machine is gone',
+      }
     : { why: "does not run Flotilla's kubelet", remedy: 'replace it with a machine of `flotilla join`, or use a VPN' };
 }
 

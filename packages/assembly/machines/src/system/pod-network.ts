@@ -4,6 +4,7 @@ import {
   type Node,
   internalAddressOf,
   isBehindNat,
+  isServerNode,
   isReady,
   nodeVolumesPath,
   nodes,
@@ -81,7 +82,7 @@ export async function checkPodNetwork({
     const problem = await findLastingProblem(context, whoIsSilent, { stallMs, pollMs: 100, retries: () => false });
     const [own, network] = [all.find(({ metadata }) => metadata.name === nodeName), podNetworkOf(all)];
     if (problem !== undefined)
-      throw new OperatingError('POD_NETWORK_BLOCKED', `${problem}: ${adviseOnSilence(own, network)}`);
+      throw new OperatingError('POD_NETWORK_BLOCKED', `${problem}: ${adviseOnSilence(own, cutOff, network)}`);
     return describeSuccess(peers, stopped, network);
   } finally {
     sockets.close();
@@ -155,10 +156,14 @@ function blocked(nodeName: string, silent: readonly Node[]): string {
   return `pods on ${nodeName} do not reach pods on ${names}`;
 }
 
-function adviseOnSilence(own: Node | undefined, network: PodNetwork): string {
+function adviseOnSilence(own: Node | undefined, silent: readonly Node[], network: PodNetwork): string {
   const problem = own && readTunnelReport(own)?.problem;
   if (problem !== undefined) return problem;
-  if (own && isBehindNat(own)) return `open ${describePort(network)} of the servers for this machine's site`;
+  if (own && isBehindNat(own)) {
+    return silent.some(isServerNode)
+      ? `open ${describePort(network)} of the servers for this machine's site`
+      : `open ${describePort(network)} between those machines and the servers, which relay for this one`;
+  }
   return `open ${describePort(network)} between the machines, in both directions`;
 }
 

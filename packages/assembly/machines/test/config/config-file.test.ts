@@ -29,7 +29,7 @@ function createConfigDirectory(t: Test) {
   createFiles(directory, { policy, anonymous, broken: 'kind: Policy' });
   const check = (source: string, role: MachineRecord['role'] = 'server') => {
     writeFileSync(`${directory}/c`, source.replaceAll('@', directory));
-    return checkMachineConfig(role, `${directory}/c`);
+    return checkMachineConfig({ role }, `${directory}/c`);
   };
   return { directory, check };
 }
@@ -106,8 +106,15 @@ t.test("checkMachineConfig reports each problem in a machine's config with its l
   }
   t.strictSame(readdirSync(directory).sort(), ['anonymous', 'broken', 'c', 'policy'], 'the checks leave no file');
   symlinkSync('absent', `${directory}/link`);
-  t.match(await describeFailure(checkMachineConfig('server', `${directory}/link`)), /^CONFIG_UNREADABLE/);
-  t.equal(await checkMachineConfig('server', `${directory}/absent`), undefined);
+  t.match(await describeFailure(checkMachineConfig({ role: 'server' }, `${directory}/link`)), /^CONFIG_UNREADABLE/);
+  t.equal(await checkMachineConfig({ role: 'server' }, `${directory}/absent`), undefined);
+});
+
+t.test('checkMachineConfig refuses a trusted network only on a worker behind NAT', async (t) => {
+  const { directory, check } = createConfigDirectory(t);
+  t.equal((await check('trustedNetwork: true', 'worker'))?.config.trustedNetwork, true);
+  const failure = await describeFailure(checkMachineConfig({ role: 'worker', isBehindNat: true }, `${directory}/c`));
+  t.match(failure, /^CONFIG_INVALID.*trustedNetwork.*behind NAT/s);
 });
 
 t.test(
