@@ -184,6 +184,11 @@ async function testFaults(t: Test, bench: Bench): Promise<void> {
     }
   });
   await t.test('the tunnel outlives Flotilla, and returns after a boot without the API server', async (t) => {
+    // A stopped worker keeps its relays, so the choice must have settled after the damage above.
+    await eventually('every node reaches every server', async () =>
+      (await bench.api.resource(nodes).list()).items.every((node) => !readTunnelReport(node)?.unreached),
+    );
+    await reach(bench, w, 'n');
     await w.daemon.stop();
     await reach(bench, w, 'a');
     await w.host.powerOff();
