@@ -24,6 +24,7 @@ t.test('a test that blocks its thread causes no election', async (t) => {
 
 t.test('fake timers stop neither the store nor its client', async (t) => {
   const program = `
+    import { rejects } from 'node:assert';
     import { mock } from 'node:test';
     import { connect, startStore } from 'flotilla/store';
     mock.timers.enable();
@@ -35,7 +36,7 @@ t.test('fake timers stop neither the store nor its client', async (t) => {
     await client.put('short', '', { ttlSeconds: 1 });
     const leader = await store.leader();
     await leader.kill();
-    await connect({ endpoints: [leader.clientUrl], timeoutMs: 1000 }).catch(() => undefined);
+    await rejects(connect({ endpoints: [leader.clientUrl], timeoutMs: 1000 }));
     await client.withLock('lock', () => undefined);
     for await (const keys of view) if (!keys.has('short')) break;
     await client.close();
